@@ -14,7 +14,6 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from simswarm.check.swarm.committed_history import wait_of_fast_clock
 from simswarm.runner.outcome.base import Observed
 from simswarm.runner.outcome.containers import specified_config
 from simswarm.runner.outcome.followed_tasks import FollowedTask, TaskCheck
@@ -121,7 +120,7 @@ class FailedTasksHaveCauses(TaskCheck):
             return _wrong_exit(followed) or _wrong_report(task, container)
         if state is TaskState.FAILED and container is not None:
             return self._objection_to_start(followed, container)
-        if state is TaskState.FAILED or container is not None:
+        if state is TaskState.FAILED or (container is not None and not followed.was_cleared):
             return "its container " + ("was never created" if container is None else "was created")
         return "" if self._cannot_be_created(followed) else "nothing keeps it from being created"
 
@@ -132,7 +131,8 @@ class FailedTasksHaveCauses(TaskCheck):
         is_removed = task.node_id not in self.view.committed.nodes
         timers = self.run.scenario.cluster.long_timers
         day = ORPHAN_AFTER // (timers.speedup if timers else 1)
-        return is_removed or down_for >= wait_of_fast_clock(day)
+        # The leader's clock may be fast, and its timer starts before the node's state is committed.
+        return is_removed or down_for >= day // 2
 
     def _is_misplaced(self, task: Task) -> bool:
         known = self.view.committed

@@ -400,8 +400,8 @@ class TaskManager:
         return True
 
     def _run_container(self) -> None:
-        try:
-            files = self._host.files(self.task)
+        try:  # A container that has outlived a restart of its node has its files.
+            files = self._host.files(self.task) if self._stopped else ()
         except NotFound as missing:
             self._fail(f"starting container failed: {missing.message}")
             return

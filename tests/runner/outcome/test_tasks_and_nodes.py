@@ -146,3 +146,10 @@ events:
     assert objections(monkeypatch, scenario, CAUSES, CONTAINERS) == []
     starts = [one for one in simswarm.run(scenario).trace if one.get("action") == "start"]
     assert starts[-1].t > 7 * SECOND
+
+
+def test_a_container_that_has_outlived_a_restart_of_its_node_needs_no_files(monkeypatch):
+    crash = "{at: 1s, crash: {target: all, lose: nothing, containers: run}, for: 100ms}"
+    scenario = BUSY.replace("{at: 4s, container: {target: web.1, exit: 3}}", crash)
+    assert objections(monkeypatch, scenario, CAUSES, CONTAINERS) == []
+    assert not any(one.get("to") == "failed" for one in simswarm.run(scenario).trace)
