@@ -9,7 +9,7 @@ from simswarm.docker.client.repeats import is_undecided
 from simswarm.runner.outcome.base import Observed, OutcomeCheck
 from simswarm.runner.outcome.calm import CALM_KINDS, Calm
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
+from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.node.node import Node
 
 _INTERNAL_ERRORS = (
@@ -23,7 +23,10 @@ class IncidentsHaveCauses(OutcomeCheck):
     and managers answer commands. A node halts only because of a disk."""
 
     rule = "every incident has a cause"
-    record_kinds = (*CALM_KINDS, "agent.session", "net.refused", "ca.refused", "store.", "call")
+    record_kinds = (
+        *(*CALM_KINDS, "raft.", "node.", "process.crash", "disk.fault", "store.wedged"),
+        *("agent.session", "net.refused", "ca.refused", "call"),
+    )
 
     def __init__(self, run: Observed) -> None:
         super().__init__(run)
@@ -32,7 +35,6 @@ class IncidentsHaveCauses(OutcomeCheck):
         """Node → its certificates and trusted roots when its session was opened."""
         self._faulty_disks: set[str] = set()
         self._stopping: set[str] = set()
-        self._is_forced = False
 
     def on_record(self, record: TraceRecord) -> None:
         node = record.node
@@ -59,7 +61,6 @@ class IncidentsHaveCauses(OutcomeCheck):
                 self._stopping.add(node)
             case "process.crash":
                 self._on_crash(node, record.get("reason"))
-        self._is_forced |= record.kind == FORCED_NEW_CLUSTER
         self._calm.on_record(record)
 
     def _needs_fault(self, incident: str, *nodes: str) -> None:
@@ -110,6 +111,7 @@ class IncidentsHaveCauses(OutcomeCheck):
         if reason:
             self.checked += 1
             # Raft stops a manager that finds that the others have lost entries.
-            has_lost_entries = self._is_forced or bool(self.view.truth.damaged_disks)
+            is_forced = self.run.disturbances.is_forced_cluster
+            has_lost_entries = is_forced or bool(self.view.truth.damaged_disks)
             if not (is_asked or name in self._faulty_disks or has_lost_entries):
                 self.fail(f"{name} halts, though its disk has had no fault: {reason}")
