@@ -12,6 +12,7 @@ Not here: why a container is stopped (`containers.py`).
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Sequence
 
 from simswarm.runner.outcome.base import Observed
@@ -258,8 +259,14 @@ def _wrong_report(task: Task, container: Container | None, *, needs_code: bool =
 
 def _is_overbooked(node: Node, tasks: Sequence[Task]) -> bool:
     has = _NOTHING if node.description is None else node.description.resources
+    spare: Counter[str] = Counter()
+    for resource in has.generic:
+        spare[resource.kind] += resource.count or 1
+    for resource in (one for task in tasks for one in task.generic):
+        spare[resource.kind] -= resource.count or 1
     return (
-        sum(task.spec.reservations.nano_cpus for task in tasks) > has.nano_cpus
+        any(count < 0 for count in spare.values())
+        or sum(task.spec.reservations.nano_cpus for task in tasks) > has.nano_cpus
         or sum(task.spec.reservations.memory_bytes for task in tasks) > has.memory_bytes
     )
 
