@@ -34,6 +34,11 @@ class Quirk(Enum):
         "key, and can't gossip until the next rotation.",
         "swarmkit#1954",
     )
+    SYNC_ENABLES_A_TASK = (
+        "A node that learns by a full sync that a task is disabled takes it for a new one, and "
+        "sends it requests until it has ended.",
+        "libnetwork networkdb/cluster.go (bulkSyncNode), agent.go (handleEpTableEvent)",
+    )
     UNBOUND_TASK = (
         "A task that is updated while it waits for its health check never gets names or requests.",
         "moby#35508",
@@ -86,6 +91,10 @@ class Quirk(Enum):
     SAME_SPEC_KEEPS_THE_OLD_UPDATE = (
         "A change to an equal spec starts no update while the last one waits for its tasks.",
         "swarmkit manager/orchestrator/update/updater.go (Supervisor.Update)",
+    )
+    NEW_PLACEMENT_HIDES_NEW_PORTS = (
+        "A task keeps its old ports if the placement changes with them and its node still suits.",
+        "swarmkit manager/orchestrator/task.go (IsTaskDirty)",
     )
     GLOBAL_UPDATE_WITHOUT_TASKS = (
         "The update of a global service doesn't end if no active node has a task of it.",

@@ -12,9 +12,9 @@ Not here: why a container is stopped (`containers.py`).
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Sequence
 
-from simswarm.check.swarm.committed_history import wait_of_fast_clock
 from simswarm.runner.outcome.base import Observed
 from simswarm.runner.outcome.containers import specified_config
 from simswarm.runner.outcome.followed_tasks import FollowedTask, TaskCheck
@@ -121,7 +121,7 @@ class FailedTasksHaveCauses(TaskCheck):
             return _wrong_exit(followed) or _wrong_report(task, container)
         if state is TaskState.FAILED and container is not None:
             return self._objection_to_start(followed, container)
-        if state is TaskState.FAILED or container is not None:
+        if state is TaskState.FAILED or (container is not None and not followed.was_cleared):
             return "its container " + ("was never created" if container is None else "was created")
         return "" if self._cannot_be_created(followed) else "nothing keeps it from being created"
 
@@ -132,7 +132,8 @@ class FailedTasksHaveCauses(TaskCheck):
         is_removed = task.node_id not in self.view.committed.nodes
         timers = self.run.scenario.cluster.long_timers
         day = ORPHAN_AFTER // (timers.speedup if timers else 1)
-        return is_removed or down_for >= wait_of_fast_clock(day)
+        # The leader's clock may be fast, and its timer starts before the node's state is committed.
+        return is_removed or down_for >= day // 2
 
     def _is_misplaced(self, task: Task) -> bool:
         known = self.view.committed
@@ -258,8 +259,14 @@ def _wrong_report(task: Task, container: Container | None, *, needs_code: bool =
 
 def _is_overbooked(node: Node, tasks: Sequence[Task]) -> bool:
     has = _NOTHING if node.description is None else node.description.resources
+    spare: Counter[str] = Counter()
+    for resource in has.generic:
+        spare[resource.kind] += resource.count or 1
+    for resource in (one for task in tasks for one in task.generic):
+        spare[resource.kind] -= resource.count or 1
     return (
-        sum(task.spec.reservations.nano_cpus for task in tasks) > has.nano_cpus
+        any(count < 0 for count in spare.values())
+        or sum(task.spec.reservations.nano_cpus for task in tasks) > has.nano_cpus
         or sum(task.spec.reservations.memory_bytes for task in tasks) > has.memory_bytes
     )
 
