@@ -58,6 +58,11 @@ class Quirk(Enum):
         "attach it again while one of its containers is still there.",
         "moby daemon/cluster/executor/container/executor.go (Configure)",
     )
+    ADDRESS_CLAIMED_TWICE = (
+        "A node that was removed, or hears no manager, goes on announcing its addresses. If they "
+        "are given out again, other nodes keep sending packets for them to it.",
+        "libnetwork drivers/overlay/peerdb.go (peerAddOp)",
+    )
     REUSED_TASK_ADDRESS = (
         "A task that gets the address of a disabled task of its service keeps the weight 0.",
         "libnetwork service_linux.go (addLBBackend)",

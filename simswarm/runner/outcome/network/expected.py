@@ -9,7 +9,7 @@ A quirk of Docker excuses only the facts that it explains, on the node where its
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -234,7 +234,7 @@ class ExpectedTables:
                 elif claim.fact.network in in_use:
                     relevant.append(claim._replace(is_required=False))
             unheard = {other: apart[name, other] for other in tables if (name, other) in apart}
-            found[name] = differences = self._compare(name, tables, relevant, unheard)
+            found[name] = differences = self._compare(name, tables, relevant, unheard, ready)
             for group in (differences.missing, differences.wrong):
                 for fact in [one for one in group if one[:3] in unsure]:
                     group.remove(fact)
@@ -277,6 +277,7 @@ class ExpectedTables:
         tables: dict[str, NodeNetworks],
         claims: Sequence[_Claim],
         unheard: dict[str, Quirk],
+        ready: Collection[str],
     ) -> Differences:
         own = tables[node]
         found, history = set(facts.found_facts(own, node)), self._histories[own.gossip.name]
@@ -302,6 +303,12 @@ class ExpectedTables:
                 result.excused[fact] = quirk
             else:
                 result.wrong.add(fact)
+        # Of two nodes that claim an address, the kernel has the first.
+        absent = {claim.fact for claim in claims if claim.owner not in ready}
+        taken = {fact[:3] for fact in found if fact in absent or fact in stale}
+        for fact in [one for one in result.missing if one.form == facts.PEER and one[:3] in taken]:
+            result.missing.remove(fact)
+            result.excused[fact] = Quirk.ADDRESS_CLAIMED_TWICE
         return result
 
     def _is_falsely_deleted(self, claim: _Claim, own: NodeNetworks, owner: NodeNetworks) -> bool:

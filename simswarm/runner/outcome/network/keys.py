@@ -5,7 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from simswarm.runner.outcome.base import Observed, OutcomeCheck
-from simswarm.runner.outcome.network.disturbances import DISTURBANCES, CalmTime, share_keys
+from simswarm.runner.outcome.network.disturbances import (
+    DISTURBANCES,
+    CalmTime,
+    all_tables,
+    share_keys,
+)
 from simswarm.runner.outcome.network.group import ready_nodes
 from simswarm.runner.outcome.quirks import Quirk
 from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant
@@ -89,6 +94,8 @@ class KeysFollow(OutcomeCheck):
     def _check_rotation(self, keys: list[int]) -> None:
         self.checked += 1
         self._check_due()
+        for node, tables in all_tables(self.run).items():
+            self._check_ring(node, tables)  # A node's first keys may have had no record.
         if len(keys) != 3 or keys[:2] != self._keys[1:] or keys[2] <= keys[1]:
             self.fail(f"the gossip keys {self._keys} are followed by {keys}")
         now, calm = self.run.world.now, self._calm.lasted

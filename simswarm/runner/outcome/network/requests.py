@@ -110,13 +110,16 @@ class RequestsSucceed(OutcomeCheck):
         for container in self.view.truth.containers.values():
             by_service[container.service].append(container)
         for name, containers in by_service.items():
-            if all(
+            is_at_rest = all(
                 one.node in compared
                 and one.listening
                 and one.is_bound
                 and self._expected.is_in_service(one)
                 for one in containers
-            ):
+            )
+            # After a paused update, the tasks of a service may have different ports and addresses.
+            known = self._expected.tasks
+            if is_at_rest and len({known[one.task].endpoint for one in containers}) == 1:
                 tasks = {one.task: one.node for one in containers}
                 yield from self._ways_to(name, tasks, tables, compared)
 

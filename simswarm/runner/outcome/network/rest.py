@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 
 from simswarm.runner.outcome.base import Observed, OutcomeCheck
 from simswarm.runner.outcome.network.disturbances import DISTURBANCES, CalmTime, all_tables
+from simswarm.runner.outcome.network.spread import LARGEST_EVENT
 from simswarm.swarm.base.effects import Channel, Effect, Input, Send
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
@@ -119,7 +120,8 @@ def _queued(tables: NodeNetworks) -> Iterator[object]:
     """Yield the messages that wait for a node's next gossip, if it has a member to tell."""
     members, db = tables.gossip.members, tables.gossip.db
     for queue in db.table_queues.values():
-        yield from queue.messages
+        # As in Docker, only a full sync carries an event that fits into no packet.
+        yield from (one.message for one in queue.waiting if one.size <= LARGEST_EVENT)
     if sum(not member.is_gone for member in members.probe_order) > 1:
         yield from members.broadcasts.messages
         yield from db.node_queue.messages

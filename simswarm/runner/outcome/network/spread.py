@@ -21,6 +21,10 @@ SPREAD_TIME: Duration = 1900 * MILLISECOND
 """Docker gives gossip 2 s before it stops a container (moby: defaultGossipConvergeDelay)."""
 LEAST_LATE = 3
 """The number of different seconds with late changes that can't be chance."""
+LARGEST_EVENT = 1300
+"""The bytes of an event that certainly fits into a packet."""
+LIGHT_LOAD = 3 * LARGEST_EVENT
+"""With more bytes in a node's queue, a change may have to wait for several packets."""
 KINDS = {
     "add": "new tasks",
     "disable": "tasks that are about to stop",
@@ -124,7 +128,7 @@ class ChangesSpread(OutcomeCheck):
     def _expect(
         self, kind: str, owner: NodeNetworks, network: str, task: str, by: dict[str, NodeNetworks]
     ) -> None:
-        if by:
+        if by and not _is_busy(owner, network):
             now = self.run.world.now
             self._open.append(_Change(now, kind, owner, network, task, by, len(by)))
 
@@ -134,7 +138,8 @@ class ChangesSpread(OutcomeCheck):
             change = self._open.popleft()
             present = all_tables(self.run).values()
             is_undisturbed = self._calm.has_lasted(now - change.at + 2 * SECOND)
-            if not change.is_replaced and is_undisturbed and change.owner in present:
+            is_excluded = change.is_replaced or _is_busy(change.owner, change.network)
+            if is_undisturbed and change.owner in present and not is_excluded:
                 waiting = [name for name, one in change.waiting.items() if one in present]
                 self._judge(change, [name for name in waiting if _lacks(change, name)])
 
@@ -155,6 +160,12 @@ def _lacks(change: _Change, node: str) -> bool:
     if change.task:
         return True
     return _is_peer(change.waiting[node], change.owner, change.network) != (change.kind == "join")
+
+
+def _is_busy(tables: NodeNetworks, network: str) -> bool:
+    queue = tables.gossip.db.table_queues.get(network)
+    sizes = [] if queue is None else [one.size for one in queue.waiting]
+    return sum(sizes) > LIGHT_LOAD or max(sizes, default=0) > LARGEST_EVENT
 
 
 def _knows(tables: NodeNetworks, other: NodeNetworks) -> bool:

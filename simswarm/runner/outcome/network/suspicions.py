@@ -66,13 +66,14 @@ class DeathsAreNoticed(OutcomeCheck):
     """While nothing disturbs gossip, a node that is off is declared dead in time."""
 
     rule = "dead nodes are noticed in time"
-    record_kinds = (*DISTURBANCES, "gossip.member", "node.stopping", "node.left")
+    record_kinds = (*DISTURBANCES, "gossip.member", "node.stopping", "node.left", "node.state")
 
     def __init__(self, run: Observed) -> None:
         super().__init__(run)
         self._calm = CalmTime(run)
         self._changed: Instant = 0
         """The time at which a node last came or went."""
+        self._arrived: Instant = 0
         self._suspected: dict[tuple[str, str], Instant] = {}
         """By observer and subject: the start of a suspicion."""
         self._alive: dict[tuple[str, str], Instant] = {}
@@ -85,23 +86,24 @@ class DeathsAreNoticed(OutcomeCheck):
             case "gossip.member":
                 self._on_member(record.node, record.get("subject"), record.get("to"))
             case "node.stopping":
-                known = self.view.truth.gossip_members.get(record.node, {})
-                if self._is_steady(4 * LONGEST_SUSPICION) and all(
-                    map(known.get, all_tables(self.run))
+                views, node = self.view.truth.gossip_members, record.node
+                if self._is_settled(4 * LONGEST_SUSPICION) and all(
+                    views.get(node, {}).get(other) and views.get(other, {}).get(node)
+                    for other in all_tables(self.run)
                 ):
-                    self._has_said_goodbye.add(record.node)
+                    self._has_said_goodbye.add(node)
                 self._changed = self.run.world.now
-            case "process.crash" | "process.restart" | "process.boot" | "node.left":
-                if record.kind != "process.crash":
-                    self._has_said_goodbye.clear()
+            case "process.crash" | "node.left":
                 self._changed = self.run.world.now
+            case "process.restart" | "process.boot" | "node.state" if _may_be_arrival(record):
+                self._has_said_goodbye.clear()
+                self._changed = self._arrived = self.run.world.now
 
-    def _is_steady(self, time: Duration) -> bool:
-        """True if no node has come or gone for this time, and nothing has disturbed gossip. The
-        start of the swarm doesn't count."""
-        now = self.run.world.now
-        is_untouched = self._changed <= now - self.clock()
-        return self._calm.has_lasted(time) and (is_untouched or now - self._changed >= time)
+    def _is_settled(self, time: Duration) -> bool:
+        """True if for this time nothing has disturbed gossip and no node has come, other than at
+        the start of the swarm. A new member may have missed news of the others."""
+        since = self.run.world.now - self._arrived
+        return self._calm.has_lasted(time) and since >= min(time, self.clock())
 
     def _on_member(self, node: str, subject: str, state: str) -> None:
         now, own = self.run.world.now, self.view.gossip_tables(node)
@@ -137,8 +139,13 @@ class DeathsAreNoticed(OutcomeCheck):
         limit = LONGEST_SUSPICION * len(str(len(own.gossip.db.nodes))) + SECOND
         alive = sum(member.state is MemberState.ALIVE for member in members)
         is_only_loss = len(members) == running + 1 and alive == running
-        if is_only_loss and 4 <= running <= 7 and self._calm.has_lasted(lasted + 2 * limit):
+        if is_only_loss and 4 <= running <= 7 and self._is_settled(lasted + 2 * limit):
             limit = CONFIRMED_SUSPICION
         waited = min(lasted, self._calm.lasted, self.run.world.now - self._changed)
         if waited > limit:
             self.fail(f"{node} suspects {subject} for {waited // SECOND} s until it calls it dead")
+
+
+def _may_be_arrival(record: TraceRecord) -> bool:
+    """True for a boot, and for a node that the managers have just admitted or found ready again."""
+    return record.kind != "node.state" or record.get("to") == "ready"
