@@ -5,6 +5,8 @@
 Faults of the network and of managers disturb the whole swarm; those of a worker only that worker.
 A network fault is followed by an aftermath as long as itself, because TCP doubles its waits. A
 swarm on a slow or lossy network, or with wrong clocks, is never calm.
+
+Not here: the much longer aftermath in which a fault may still explain an incident (`calm.py`).
 """
 
 from __future__ import annotations
@@ -23,6 +25,7 @@ from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.dispatcher import Heartbeat, HeartbeatReply, OpenSession
 from simswarm.swarm.wire.forward import ToLeader
 from simswarm.worlds.sim.driver import Host
+from simswarm.worlds.sim.machine.engine import RESTORE_GRACE
 from simswarm.worlds.sim.network.profiles import lan, perfect
 from simswarm.worlds.sim.world import World
 
@@ -52,6 +55,8 @@ class Disturbances:
         self._ended: dict[str, Instant] = {SWARM: 0 if _is_fast(cluster) else NEVER}
         """Node or `SWARM` → the end of the aftermath of its last fault."""
         self._skews: dict[str, Duration] = {}
+        self._survivors: set[str] = set()
+        """Nodes whose containers have outlived their engine."""
         self._elected: Instant = 0
         self._managers: set[str] = set()
         """The nodes that are or were managers."""
@@ -157,6 +162,12 @@ class Disturbances:
                 self._set(node, "pause", is_on=record.kind == "process.pause")
             case "process.crash":
                 self._set(node, "pause", is_on=False)
+                if record.get("containers") is not None:
+                    self._survivors.add(node)
+            case "process.restart" if node in self._survivors:
+                # the engine may first stop these containers, and answers only then
+                self._survivors.remove(node)
+                self._ended[node] = max(self._ended.get(node, 0), self._now() + RESTORE_GRACE)
             case "process.slow":
                 delay = record.get("service_time") or 0
                 self._set(node, "slow", is_on=delay > 0, delay=delay)

@@ -194,6 +194,7 @@ class SnapshotsAreMadeInTime(TimedCheck):
         super().__init__(run)
         self._settings = (0, 0)
         """The interval, and the number of entries to keep."""
+        self._unlock_version = 0
         self._tuned: Instant = 0
         self._due: dict[str, tuple[int, int, Instant]] = {}
         """Manager → its last snapshot, an entry at which the next one is due, and its time."""
@@ -230,6 +231,8 @@ class SnapshotsAreMadeInTime(TimedCheck):
             return
         if self._settings != (new := (cluster.spec.snapshot_interval, cluster.spec.snapshot_keep)):
             self._settings, self._tuned = new, self.clock()
+        if self._unlock_version != cluster.unlock_version:  # snapshots are encrypted again
+            self._unlock_version, self._tuned = cluster.unlock_version, self.clock()
         interval = self._settings[0]
         for name in self.view.truth.roles if 0 < interval <= index else ():
             raft = None if name in self._due else self._raft_of(name)

@@ -156,7 +156,7 @@ class TasksAdvancePromptly(TimedCheck):
             return False
         owners = len(history.tasks) + len(history.nodes) + len(history.services)
         return all(
-            network.subnets
+            network.state is not None
             and all(ip_network(one.subnet).num_addresses > 2 * owners for one in network.subnets)
             for network in self.view.committed.networks.values()
         )

@@ -1,6 +1,6 @@
 """Checks that the swarm does no more work than its commands, faults and failures explain.
 
-Each kind of work needs a cause, so a swarm at rest only sends heartbeats:
+Each kind of work needs a cause:
 
     a write that changes nothing   a command, an election, or the registration of that node
     any other write                an object changes a few times at most until a task advances,
@@ -64,6 +64,7 @@ from simswarm.swarm.model.objects import (
     Task,
     TaskState,
     TaskStatus,
+    Volume,
     tasks_equal_stable,
 )
 from simswarm.swarm.node import Node as RunningNode
@@ -87,6 +88,8 @@ from simswarm.worlds.sim.driver import Host
 
 WRITES_PER_CAUSE = 8
 """Few loops write to the same object, and each does so once or twice for a change."""
+VOLUME_STEPS = 3
+"""A cluster volume leaves each node in three steps."""
 TASKS_PER_CAUSE = 3
 """The orchestrator, the restart supervisor and an updater may each fill the same slot."""
 COMMANDS_PER_TASK = 2
@@ -138,7 +141,7 @@ class WorkStaysWithinBounds(TimedCheck):
     """Nothing is written, sent or asked of an engine again without a reason."""
 
     rule = "work stays within bounds"
-    record_kinds = ("raft.role", "agent.session", "node.removed")
+    record_kinds = ("raft.role", "agent.session", "node.removed", "node.left")
 
     def __init__(self, run: Observed) -> None:
         super().__init__(run)
@@ -221,6 +224,8 @@ class WorkStaysWithinBounds(TimedCheck):
         self.checked += 1
         self._rewrites[item.id] += 1
         causes = self.history.elections() + self._registrations[item.id]
+        if isinstance(item, Volume):  # each session may report its release again
+            causes += self._registrations.total()
         if self._rewrites[item.id] > causes + (0 if isinstance(item, Task) else self._calls):
             self.fail(f"{_name_of(item)} is written again though it hasn't changed")
         elif isinstance(item, Task) and item.status.state == TaskState.REJECTED:
@@ -229,7 +234,8 @@ class WorkStaysWithinBounds(TimedCheck):
     def _check_write(self, item: StoredObject) -> None:
         self.checked += 1
         self._writes[item.id] += 1
-        if self._writes[item.id] > WRITES_PER_CAUSE:
+        steps = VOLUME_STEPS * len(self.history.nodes) if isinstance(item, Volume) else 0
+        if self._writes[item.id] > WRITES_PER_CAUSE + steps:
             count = self._writes.pop(item.id)
             self.fail(f"{_name_of(item)} is written {count} times while nothing else happens")
 
@@ -250,6 +256,8 @@ class WorkStaysWithinBounds(TimedCheck):
                 self._on_role(record.node, record.get("role"))
             case "agent.session" if record.get("to") == "closed":
                 self._check_session_end(record.node, record.get("message"))
+            case "node.left":
+                self._processes[record.node] = _Process()
             case "node.removed":
                 self._changed[record.get("subject")] = self.clock()
 
@@ -332,8 +340,10 @@ class WorkStaysWithinBounds(TimedCheck):
 
     def _check_activity(self, name: str, key: TimerKey) -> None:
         """Check a node that sends or writes something because of a timer."""
-        # requests that are repeated because a node is away have a cause
-        if self.view.truth.down or self.disturbances.connected_since(name) > self.clock():
+        truth = self.view.truth
+        if truth.down or truth.failed or truth.lost_disks:
+            return  # requests are repeated because a node is away
+        if self.disturbances.connected_since(name) > self.clock():
             return
         active = self._active.setdefault(name, set())
         active.add(self._second)

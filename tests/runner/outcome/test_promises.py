@@ -18,6 +18,7 @@ from simswarm.swarm.agent.task import TaskManager
 from simswarm.swarm.base.effects import TimerKey, WriteMode
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import replace
+from simswarm.swarm.manager.allocator.allocator import Allocator
 from simswarm.swarm.manager.ca import rotation
 from simswarm.swarm.manager.dispatcher import assignments, dispatcher, sessions
 from simswarm.swarm.manager.orchestrator import jobs, reaper, restart, updates
@@ -130,6 +131,11 @@ def spins(original: Callable[..., None], agent: Agent, key: TimerKey) -> None:
     agent.session._out.set_timer(TimerKey("agent", 0, "spin"), SECOND // 200)
 
 
+def ignores_replacements(original: Callable[..., None], loop: Allocator, *args: Any) -> None:
+    if all(getattr(one.object, "desired_state", 0) != TaskState.READY for one in args[0]):
+        original(loop, *args)
+
+
 def scaled(factor: float) -> Callable[..., int]:
     return lambda original, *args: int(original(*args) * factor)
 
@@ -162,6 +168,9 @@ BUGS = {
     ),
     "long restart delay": Bug(
         EXITS, PROMPTNESS, "isn't told to run", restart, "restart_delay", scaled(2.5)
+    ),
+    "no addresses": Bug(
+        EXITS, PROMPTNESS, "no addresses", Allocator, "on_changes", ignores_replacements
     ),
     "late assignments": Bug(
         EXITS, PROMPTNESS, "its node hasn't", dispatcher, "ASSIGNMENT_BATCH_INTERVAL", 2 * SECOND
@@ -268,3 +277,10 @@ def test_a_node_that_gets_its_new_role_without_a_session_renews_only_once(monkey
     run = simswarm.run(swarm("", "{at: 2s, promote: w1}", cluster=SPEEDUP, until=7))
     renewals = [one for one in run.trace if one.kind == "node.renewed" and one.node == "w1"]
     assert [one.get("role") for one in renewals] == ["manager"]
+
+
+def test_a_node_needs_not_begin_tasks_while_its_engine_stops_old_containers():
+    crash = "{at: 1s, crash: {target: w1, containers: stop}, for: 500ms}"
+    text = swarm("replicas: 2", crash, "{at: 5s, scale: {web: 4}}", cluster="node: {boot: 0s}")
+    run = simswarm.run(text.replace("  good: {", "  good: {stop: 30s, "))
+    assert violations(run, PROMPTNESS) == ""
