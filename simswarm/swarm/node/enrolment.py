@@ -211,6 +211,8 @@ class Enrolment:
             self.phase = Phase.IDLE
             self._backoff = 0
             self._plan_renewal(own)
+        if before is not None and before.key != own.key:
+            self._out.observe("node.renewed", role=own.role.name.lower())
         if before != own:
             self._on_certified(before, own)
 

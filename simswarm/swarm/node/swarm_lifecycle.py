@@ -178,8 +178,6 @@ class SwarmLifecycle:
         """Use new credentials: start or stop the manager if the role has changed."""
         self._out.use_credentials(after.chain, after.key, after.trust)
         manages = after.role is NodeRole.MANAGER
-        if before is not None and after.key != before.key:
-            self._out.observe("node.renewed", role=after.role.name.lower())
         if before is None:
             member = self.membership.load(self._disk, after) if manages else None
             if member is not None:

@@ -65,7 +65,7 @@ def _strike(dice: Dice, kind: str, target: str) -> EventData:
 
 def _engine_stops(dice: Dice, scenario: Scenario) -> EventData:
     """Stop dockerd in good order, or kill it while its containers run on."""
-    how = dice.choice(({"graceful": True}, {"containers": "stop"}))
+    how: EventData = dice.choice(({"graceful": True}, {"containers": "stop"}))
     return {"crash": {"target": _node(dice, scenario), **how}, "for": f"{dice.number(1, 5)}s"}
 
 

@@ -2,8 +2,8 @@
 
     draw_scenario(seed) ──> cluster, images, stack, events with exact times
 
-Most drains, labels and roles are undone before the event `calm`. No expectation is generated: the
-checks by outcome (`runner/outcome/`) judge what the swarm has achieved.
+Most drains, labels and roles are undone before the event `calm`, which mends all images. No
+expectation is generated: the checks by outcome (`runner/outcome/`) judge what the swarm achieves.
 
 Not here: the services (`services.py`), the settings (`settings.py`), faults (`target.py`).
 """
@@ -18,6 +18,7 @@ from simswarm.experiments.hunt.swarm.services import (
     CONFIGS,
     CONSTRAINTS,
     IMAGES,
+    MENDED_IMAGES,
     NETWORKS,
     SECRETS,
     VOLUMES,
@@ -339,7 +340,7 @@ def draw_scenario(seed: int) -> Data:
     data["events"] = [
         {"at": "1s", "docker": f"network create --driver overlay {MESH}"},
         *({"at": format_duration(at), **event} for at, event in events),
-        {"id": "calm", "at": format_duration(CALM), "note": "nothing more happens"},
+        {"id": "calm", "at": format_duration(CALM), "image": MENDED_IMAGES},
     ]
     if dice.one_in(8):  # only now, because a locked manager doesn't come back from a crash
         data["events"].append({"at": format_duration(CALM), "docker": "swarm update --autolock"})

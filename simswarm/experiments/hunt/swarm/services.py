@@ -24,14 +24,20 @@ IMAGES: dict[str, Data] = {
     "good:2": _QUICK | {"start": "200ms..1s"},
     "slow:1": _QUICK | {"start": "1500ms", "stop": "2s"},
     "deaf:1": _QUICK | {"stop": "30s"},
-    "brief:1": _QUICK | {"start": "200ms", "exit": {"after": "1s..4s"}},
-    "flaky:1": _QUICK | {"start": "200ms", "exit": {"after": "1s..4s", "code": 1}},
+    "brief:1": _QUICK | {"start": "200ms", "exit": {"after": "1s..4s"}, "job": "1s"},
+    "flaky:1": _QUICK | {"start": "200ms", "exit": {"after": "1s..4s", "code": 1}, "job": "1s"},
     "sick:1": {"pull": "300ms", "start": "200ms", "healthy": "never"},
     "broken:1": {"pull": "300ms", "start": "fail"},
     "absent:1": {"pull": "missing"},
 }
-LONG_RUNNING = ("good:1", "good:2", "slow:1", "deaf:1")
-"""Images whose containers start, and run until they are stopped."""
+MENDED_IMAGES: dict[str, Data] = {
+    "brief:1": {"exit": "never"},
+    "flaky:1": {"exit": "never"},
+    "sick:1": {"healthy": "500ms"},
+    "broken:1": {"start": "200ms"},
+    "absent:1": {"pull": "300ms"},
+}
+"""The change at the end of a hunt, after which every service can come to rest."""
 CONSTRAINTS = (
     "node.labels.disk==ssd",
     "node.labels.disk!=ssd",
