@@ -128,7 +128,12 @@ class ChangesSpread(OutcomeCheck):
     def _expect(
         self, kind: str, owner: NodeNetworks, network: str, task: str, by: dict[str, NodeNetworks]
     ) -> None:
-        if by and not _is_busy(owner, network):
+        # As in memberlist, a message that replaces a queued one may get the number of the next,
+        # which then takes its place (`swarm/gossip/broadcasts.py`).
+        replaces = kind != "fetch" and any(
+            (one.owner, one.network, one.task) == (owner, network, task) for one in self._open
+        )
+        if by and not replaces and not _is_busy(owner, network):
             now = self.run.world.now
             self._open.append(_Change(now, kind, owner, network, task, by, len(by)))
 
