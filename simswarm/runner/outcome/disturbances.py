@@ -55,6 +55,8 @@ class Disturbances:
         self._ended: dict[str, Instant] = {SWARM: 0 if _is_fast(cluster) else NEVER}
         """Node or `SWARM` → the end of the aftermath of its last fault."""
         self._skews: dict[str, Duration] = {}
+        self._dropping: set[object] = set()
+        """The faults that drop messages of some kinds without breaking their connection."""
         self._survivors: set[str] = set()
         """Nodes whose containers have outlived their engine."""
         self._elected: Instant = 0
@@ -143,6 +145,8 @@ class Disturbances:
             case "network.partition" | "network.link":
                 delay = 3 * ((record.get("latency") or 0) + (record.get("jitter") or 0))
                 self._set(SWARM, fault, is_on=True, delay=delay)
+                if record.get("drop"):
+                    self._dropping.add(fault)
             case "network.heal" if fault is not None:
                 self._set(SWARM, fault, is_on=False)
                 return
@@ -193,6 +197,8 @@ class Disturbances:
         elif known is not None:
             backoff = now - known.since if node == SWARM else 0
             self._disturb(node, backoff + known.delay)
+            if name in self._dropping:
+                self._sessions.clear()  # one that has lost a message may never notice it
 
     def _disturb(self, node: str, aftermath: Duration = 0) -> None:
         scope = SWARM if node in self._managers else node

@@ -284,3 +284,9 @@ def test_a_node_needs_not_begin_tasks_while_its_engine_stops_old_containers():
     text = swarm("replicas: 2", crash, "{at: 5s, scale: {web: 4}}", cluster="node: {boot: 0s}")
     run = simswarm.run(text.replace("  good: {", "  good: {stop: 30s, "))
     assert violations(run, PROMPTNESS) == ""
+
+
+def test_a_session_that_has_lost_a_report_needs_not_be_prompt():
+    drop = "{at: 1s, link: {drop: [UpdateTaskStatus]}, for: 500ms}"
+    scaling = ("{at: 1s, scale: {web: 5}}", "{at: 3.5s, scale: {web: 9}}")
+    assert violations(simswarm.run(swarm("", drop, *scaling)), PROMPTNESS) == ""
