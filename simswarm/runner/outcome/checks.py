@@ -11,19 +11,13 @@ from collections.abc import Callable, Sequence
 from simswarm.check.invariant import Announce, notify, stop
 from simswarm.runner.client import Exchange
 from simswarm.runner.event_executor import EventExecutor
-from simswarm.runner.outcome.agreement import NodesAgreeWithManagers
 from simswarm.runner.outcome.answers.control import AnswersAreTrue
 from simswarm.runner.outcome.answers.logs import LogsAreComplete
 from simswarm.runner.outcome.base import SETTLING_LIMIT, Observed, OutcomeCheck
-from simswarm.runner.outcome.containers import ContainersFollowTheirTasks
-from simswarm.runner.outcome.incidents import IncidentsHaveCauses
-from simswarm.runner.outcome.leader_duties import (
-    JobsUseTheirConcurrency,
-    RootRotationsKeepTheirPace,
-    SilentNodesAreMarkedDown,
-    SnapshotsAreMadeInTime,
-    TaskHistoryIsKept,
-)
+from simswarm.runner.outcome.causes.agreement import NodesAgreeWithManagers
+from simswarm.runner.outcome.causes.containers import ContainersFollowTheirTasks
+from simswarm.runner.outcome.causes.incidents import IncidentsHaveCauses
+from simswarm.runner.outcome.causes.tasks import FailedTasksHaveCauses
 from simswarm.runner.outcome.network.group import OneGossipGroup
 from simswarm.runner.outcome.network.keys import KeysFollow
 from simswarm.runner.outcome.network.requests import RequestsSucceed
@@ -44,11 +38,17 @@ from simswarm.runner.outcome.operations.roles import MembershipChangesEnd
 from simswarm.runner.outcome.operations.services import ServicesReachTheirReplicas
 from simswarm.runner.outcome.operations.updates import UpdatesEnd
 from simswarm.runner.outcome.operations.volumes import VolumeOperationsEnd
-from simswarm.runner.outcome.task_causes import FailedTasksHaveCauses
-from simswarm.runner.outcome.task_pace import TasksAdvancePromptly
-from simswarm.runner.outcome.update_availability import UpdatesKeepAvailability
-from simswarm.runner.outcome.update_pace import UpdatesKeepTheirPace
-from simswarm.runner.outcome.work import WorkStaysWithinBounds
+from simswarm.runner.outcome.work.bounds import WorkStaysWithinBounds
+from simswarm.runner.outcome.work.leader_duties import (
+    JobsUseTheirConcurrency,
+    RootRotationsKeepTheirPace,
+    SilentNodesAreMarkedDown,
+    SnapshotsAreMadeInTime,
+    TaskHistoryIsKept,
+)
+from simswarm.runner.outcome.work.task_pace import TasksAdvancePromptly
+from simswarm.runner.outcome.work.update_availability import UpdatesKeepAvailability
+from simswarm.runner.outcome.work.update_pace import UpdatesKeepTheirPace
 from simswarm.runner.timeline import Timeline
 from simswarm.swarm.base.time import SECOND, Instant, format_duration
 from simswarm.swarm.base.trace import TraceRecord

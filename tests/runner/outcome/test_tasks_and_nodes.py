@@ -4,10 +4,10 @@ import pytest
 
 import simswarm
 from simswarm.runner.outcome import checks
-from simswarm.runner.outcome.agreement import NodesAgreeWithManagers
-from simswarm.runner.outcome.containers import ContainersFollowTheirTasks
-from simswarm.runner.outcome.incidents import IncidentsHaveCauses
-from simswarm.runner.outcome.task_causes import FailedTasksHaveCauses
+from simswarm.runner.outcome.causes.agreement import NodesAgreeWithManagers
+from simswarm.runner.outcome.causes.containers import ContainersFollowTheirTasks
+from simswarm.runner.outcome.causes.incidents import IncidentsHaveCauses
+from simswarm.runner.outcome.causes.tasks import FailedTasksHaveCauses
 from simswarm.swarm.agent import task as task_module
 from simswarm.swarm.agent.container import NodeDependencies
 from simswarm.swarm.agent.network_copies import NetworkCopies

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from simswarm.docker.client.repeats import is_undecided
 from simswarm.runner.outcome.base import Observed, OutcomeCheck
-from simswarm.runner.outcome.calm import CALM_KINDS, Calm
+from simswarm.runner.outcome.causes.calm import CALM_KINDS, Calm
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.node.node import Node

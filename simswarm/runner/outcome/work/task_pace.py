@@ -24,7 +24,7 @@ from simswarm.check.swarm.committed_history import SlotKey, is_desired, slot_of
 from simswarm.check.swarm.replacement import restart_delay
 from simswarm.check.swarm.tasks import describe
 from simswarm.runner.outcome.base import Observed
-from simswarm.runner.outcome.timed import REACTION, TimedCheck
+from simswarm.runner.outcome.work.timed import REACTION, TimedCheck
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.defaults import SCHEDULER_MAX_LATENCY

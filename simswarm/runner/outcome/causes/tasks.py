@@ -16,8 +16,8 @@ from collections import Counter
 from collections.abc import Sequence
 
 from simswarm.runner.outcome.base import Observed
-from simswarm.runner.outcome.containers import specified_config
-from simswarm.runner.outcome.followed_tasks import FollowedTask, TaskCheck
+from simswarm.runner.outcome.causes.containers import specified_config
+from simswarm.runner.outcome.causes.followed_tasks import FollowedTask, TaskCheck
 from simswarm.runner.outcome.quirks import Quirk
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import Instant

@@ -7,8 +7,8 @@ deadlines pass. Sessions may end in that time, and nodes be marked down.
 from __future__ import annotations
 
 from simswarm.runner.outcome.base import Observed
+from simswarm.runner.outcome.causes.followed_tasks import leaving_nodes
 from simswarm.runner.outcome.disturbances import SWARM
-from simswarm.runner.outcome.followed_tasks import leaving_nodes
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.defaults import HEARTBEAT_PERIOD, UNKNOWN_GRACE_MULTIPLIER

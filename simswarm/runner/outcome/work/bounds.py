@@ -30,9 +30,9 @@ from simswarm.check.invariant import notify
 from simswarm.check.swarm.committed_history import SlotKey, is_desired, slot_of
 from simswarm.check.swarm.tasks import describe
 from simswarm.runner.outcome.base import Observed
-from simswarm.runner.outcome.leader_duties import heartbeat_range
 from simswarm.runner.outcome.quirks import Quirk
-from simswarm.runner.outcome.timed import REACTION, TimedCheck
+from simswarm.runner.outcome.work.leader_duties import heartbeat_range
+from simswarm.runner.outcome.work.timed import REACTION, TimedCheck
 from simswarm.swarm.base import engine
 from simswarm.swarm.base.effects import (
     Call,

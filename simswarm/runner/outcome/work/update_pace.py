@@ -22,7 +22,7 @@ from simswarm.check.swarm.replacement import is_updating
 from simswarm.check.swarm.replicas import always_restarts
 from simswarm.check.swarm.updates import DEFAULT_MONITOR, update_config, update_state
 from simswarm.runner.outcome.base import Observed
-from simswarm.runner.outcome.timed import REACTION, TimedCheck
+from simswarm.runner.outcome.work.timed import REACTION, TimedCheck
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.objects import Service, Task, TaskState, UpdateState

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from simswarm.runner.outcome.followed_tasks import FollowedTask, TaskCheck
+from simswarm.runner.outcome.causes.followed_tasks import FollowedTask, TaskCheck
 from simswarm.runner.outcome.quirks import Quirk
 from simswarm.swarm.base.engine import ContainerConfig, ContainerFile, ContainerMount
 from simswarm.swarm.base.time import SECOND, Duration, format_duration

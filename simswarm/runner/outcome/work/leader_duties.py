@@ -19,7 +19,7 @@ from simswarm.check.swarm.committed_history import is_desired, slot_of
 from simswarm.check.swarm.orchestration import EPSILON, MAX_RENEWALS, MISSED_HEARTBEATS
 from simswarm.check.swarm.tasks import describe
 from simswarm.runner.outcome.base import Observed, OutcomeCheck
-from simswarm.runner.outcome.timed import REACTION, TimedCheck
+from simswarm.runner.outcome.work.timed import REACTION, TimedCheck
 from simswarm.swarm.base.time import HOUR, MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.objects import (

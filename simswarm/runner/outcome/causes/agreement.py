@@ -12,9 +12,9 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from simswarm.runner.outcome.base import Observed
-from simswarm.runner.outcome.calm import CALM_KINDS, Calm
-from simswarm.runner.outcome.containers import description_of
-from simswarm.runner.outcome.followed_tasks import FollowedTask, TaskCheck
+from simswarm.runner.outcome.causes.calm import CALM_KINDS, Calm
+from simswarm.runner.outcome.causes.containers import description_of
+from simswarm.runner.outcome.causes.followed_tasks import FollowedTask, TaskCheck
 from simswarm.runner.outcome.quirks import Quirk
 from simswarm.swarm.agent import Agent
 from simswarm.swarm.base.time import SECOND, Duration, Instant, format_duration
