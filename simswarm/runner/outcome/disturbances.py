@@ -5,6 +5,8 @@
 Faults of the network and of managers disturb the whole swarm; those of a worker only that worker.
 A network fault is followed by an aftermath as long as itself, because TCP doubles its waits. A
 swarm on a slow or lossy network, or with wrong clocks, is never calm.
+
+Not here: the much longer aftermath in which a fault may still explain an incident (`calm.py`).
 """
 
 from __future__ import annotations
@@ -23,6 +25,7 @@ from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.dispatcher import Heartbeat, HeartbeatReply, OpenSession
 from simswarm.swarm.wire.forward import ToLeader
 from simswarm.worlds.sim.driver import Host
+from simswarm.worlds.sim.machine.engine import RESTORE_GRACE
 from simswarm.worlds.sim.network.profiles import lan, perfect
 from simswarm.worlds.sim.world import World
 
@@ -52,6 +55,10 @@ class Disturbances:
         self._ended: dict[str, Instant] = {SWARM: 0 if _is_fast(cluster) else NEVER}
         """Node or `SWARM` → the end of the aftermath of its last fault."""
         self._skews: dict[str, Duration] = {}
+        self._dropping: set[object] = set()
+        """The faults that drop messages of some kinds without breaking their connection."""
+        self._survivors: set[str] = set()
+        """Nodes whose containers have outlived their engine."""
         self._elected: Instant = 0
         self._managers: set[str] = set()
         """The nodes that are or were managers."""
@@ -138,6 +145,8 @@ class Disturbances:
             case "network.partition" | "network.link":
                 delay = 3 * ((record.get("latency") or 0) + (record.get("jitter") or 0))
                 self._set(SWARM, fault, is_on=True, delay=delay)
+                if record.get("drop"):
+                    self._dropping.add(fault)
             case "network.heal" if fault is not None:
                 self._set(SWARM, fault, is_on=False)
                 return
@@ -157,6 +166,12 @@ class Disturbances:
                 self._set(node, "pause", is_on=record.kind == "process.pause")
             case "process.crash":
                 self._set(node, "pause", is_on=False)
+                if record.get("containers") is not None:
+                    self._survivors.add(node)
+            case "process.restart" if node in self._survivors:
+                # the engine may first stop these containers, and answers only then
+                self._survivors.remove(node)
+                self._ended[node] = max(self._ended.get(node, 0), self._now() + RESTORE_GRACE)
             case "process.slow":
                 delay = record.get("service_time") or 0
                 self._set(node, "slow", is_on=delay > 0, delay=delay)
@@ -182,6 +197,8 @@ class Disturbances:
         elif known is not None:
             backoff = now - known.since if node == SWARM else 0
             self._disturb(node, backoff + known.delay)
+            if name in self._dropping:
+                self._sessions.clear()  # one that has lost a message may never notice it
 
     def _disturb(self, node: str, aftermath: Duration = 0) -> None:
         scope = SWARM if node in self._managers else node

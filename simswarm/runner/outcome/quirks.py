@@ -58,6 +58,11 @@ class Quirk(Enum):
         "attach it again while one of its containers is still there.",
         "moby daemon/cluster/executor/container/executor.go (Configure)",
     )
+    ADDRESS_CLAIMED_TWICE = (
+        "A node that was removed, or hears no manager, goes on announcing its addresses. If they "
+        "are given out again, other nodes keep sending packets for them to it.",
+        "libnetwork drivers/overlay/peerdb.go (peerAddOp)",
+    )
     REUSED_TASK_ADDRESS = (
         "A task that gets the address of a disabled task of its service keeps the weight 0.",
         "libnetwork service_linux.go (addLBBackend)",
@@ -145,6 +150,11 @@ class Quirk(Enum):
     )
 
     # updates and work
+    TASK_IS_REJECTED_AGAIN = (
+        "A rejected task that still waits for its restart is rejected and written again at every "
+        "change of its unsuitable node.",
+        "swarmkit manager/orchestrator/constraintenforcer (rejectNoncompliantTasks)",
+    )
     SECOND_UPDATE_STOPS_OLD_TASK = (
         "An update that finds an up-to-date task beside the old one, as a failed or interrupted "
         "start-first update leaves it, shuts the old one down even if the other doesn't run.",

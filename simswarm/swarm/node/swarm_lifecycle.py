@@ -178,17 +178,15 @@ class SwarmLifecycle:
         """Use new credentials: start or stop the manager if the role has changed."""
         self._out.use_credentials(after.chain, after.key, after.trust)
         manages = after.role is NodeRole.MANAGER
-        if before is not None and after.key != before.key:
-            self._out.observe("node.renewed", role=after.role.name.lower())
         if before is None:
             member = self.membership.load(self._disk, after) if manages else None
             if member is not None:
                 self._start_manager(member, self._disk, after)
             self._start_agent(after)
         elif (after.chain, after.trust) != (before.chain, before.trust) and self.agent is not None:
-            self.agent.describe(self._description(after))
-            if self.agent.node is not None and self.agent.node.role is not after.role:
+            if self.agent.is_registered and (node := self.agent.node) and node.role != after.role:
                 self.enrolment.renew(ROLE_CHANGE_DELAY)  # it has changed again in the meantime
+            self.agent.describe(self._description(after))
         if manages:
             self.membership.join(after.node_id)
         elif before is None or before.role is NodeRole.MANAGER:

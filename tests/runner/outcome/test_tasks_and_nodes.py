@@ -4,10 +4,10 @@ import pytest
 
 import simswarm
 from simswarm.runner.outcome import checks
-from simswarm.runner.outcome.agreement import NodesAgreeWithManagers
-from simswarm.runner.outcome.containers import ContainersFollowTheirTasks
-from simswarm.runner.outcome.incidents import IncidentsHaveCauses
-from simswarm.runner.outcome.task_causes import FailedTasksHaveCauses
+from simswarm.runner.outcome.causes.agreement import NodesAgreeWithManagers
+from simswarm.runner.outcome.causes.containers import ContainersFollowTheirTasks
+from simswarm.runner.outcome.causes.incidents import IncidentsHaveCauses
+from simswarm.runner.outcome.causes.tasks import FailedTasksHaveCauses
 from simswarm.swarm.agent import task as task_module
 from simswarm.swarm.agent.container import NodeDependencies
 from simswarm.swarm.agent.network_copies import NetworkCopies
@@ -146,3 +146,10 @@ events:
     assert objections(monkeypatch, scenario, CAUSES, CONTAINERS) == []
     starts = [one for one in simswarm.run(scenario).trace if one.get("action") == "start"]
     assert starts[-1].t > 7 * SECOND
+
+
+def test_a_container_that_has_outlived_a_restart_of_its_node_needs_no_files(monkeypatch):
+    crash = "{at: 1s, crash: {target: all, lose: nothing, containers: run}, for: 100ms}"
+    scenario = BUSY.replace("{at: 4s, container: {target: web.1, exit: 3}}", crash)
+    assert objections(monkeypatch, scenario, CAUSES, CONTAINERS) == []
+    assert not any(one.get("to") == "failed" for one in simswarm.run(scenario).trace)

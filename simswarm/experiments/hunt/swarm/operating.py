@@ -2,8 +2,8 @@
 
     draw_scenario(seed) ──> cluster, images, stack, events with exact times
 
-Most drains, labels and roles are undone before the event `calm`. No expectation is generated: the
-checks by outcome (`runner/outcome/`) judge what the swarm has achieved.
+Most drains, labels and roles are undone before the event `calm`, which mends all images. No
+expectation is generated: the checks by outcome (`runner/outcome/`) judge what the swarm achieves.
 
 Not here: the services (`services.py`), the settings (`settings.py`), faults (`target.py`).
 """
@@ -13,11 +13,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from operator import itemgetter
 
-from simswarm.experiments.hunt.swarm.sequences import LONGEST, Events, draw_sequence
+from simswarm.experiments.hunt.swarm.sequences import LONGEST, Events, draw_sequences
 from simswarm.experiments.hunt.swarm.services import (
     CONFIGS,
     CONSTRAINTS,
     IMAGES,
+    MENDED_IMAGES,
     NETWORKS,
     SECRETS,
     VOLUMES,
@@ -316,7 +317,7 @@ def draw_scenario(seed: int) -> Data:
     """Generate a scenario with unusual services, as plain data."""
     draft = Draft(Dice(Entropy(seed, "/hunt/services")))
     dice = Dice(Entropy(seed, "/hunt/sequence"))
-    extra, sequence = draw_sequence(dice, draft.nodes)
+    extra, sequence = draw_sequences(dice, draft.nodes)
     start = CALM - LONGEST * SECOND - dice.number(10, 60) * STEP
     data: Data = {
         "simswarm": 1,
@@ -332,14 +333,14 @@ def draw_scenario(seed: int) -> Data:
             has_volumes=draft.has_volumes,
         ),
         "images": IMAGES,
-        "stack": stack([*draft.services, extra]),
+        "stack": stack([*draft.services, *extra]),
     }
     events = [*_events(draft), *((start + delay * SECOND, event) for delay, event in sequence)]
     events.sort(key=itemgetter(0))
     data["events"] = [
         {"at": "1s", "docker": f"network create --driver overlay {MESH}"},
         *({"at": format_duration(at), **event} for at, event in events),
-        {"id": "calm", "at": format_duration(CALM), "note": "nothing more happens"},
+        {"id": "calm", "at": format_duration(CALM), "image": MENDED_IMAGES},
     ]
     if dice.one_in(8):  # only now, because a locked manager doesn't come back from a crash
         data["events"].append({"at": format_duration(CALM), "docker": "swarm update --autolock"})

@@ -24,7 +24,7 @@ from simswarm.check.swarm.committed_history import SlotKey, is_desired, slot_of
 from simswarm.check.swarm.replacement import restart_delay
 from simswarm.check.swarm.tasks import describe
 from simswarm.runner.outcome.base import Observed
-from simswarm.runner.outcome.timed import REACTION, TimedCheck
+from simswarm.runner.outcome.work.timed import REACTION, TimedCheck
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.defaults import SCHEDULER_MAX_LATENCY
@@ -156,7 +156,7 @@ class TasksAdvancePromptly(TimedCheck):
             return False
         owners = len(history.tasks) + len(history.nodes) + len(history.services)
         return all(
-            network.subnets
+            network.state is not None
             and all(ip_network(one.subnet).num_addresses > 2 * owners for one in network.subnets)
             for network in self.view.committed.networks.values()
         )

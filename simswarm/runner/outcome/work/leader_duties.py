@@ -19,7 +19,7 @@ from simswarm.check.swarm.committed_history import is_desired, slot_of
 from simswarm.check.swarm.orchestration import EPSILON, MAX_RENEWALS, MISSED_HEARTBEATS
 from simswarm.check.swarm.tasks import describe
 from simswarm.runner.outcome.base import Observed, OutcomeCheck
-from simswarm.runner.outcome.timed import REACTION, TimedCheck
+from simswarm.runner.outcome.work.timed import REACTION, TimedCheck
 from simswarm.swarm.base.time import HOUR, MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.objects import (
@@ -194,6 +194,7 @@ class SnapshotsAreMadeInTime(TimedCheck):
         super().__init__(run)
         self._settings = (0, 0)
         """The interval, and the number of entries to keep."""
+        self._unlock_version = 0
         self._tuned: Instant = 0
         self._due: dict[str, tuple[int, int, Instant]] = {}
         """Manager → its last snapshot, an entry at which the next one is due, and its time."""
@@ -230,6 +231,8 @@ class SnapshotsAreMadeInTime(TimedCheck):
             return
         if self._settings != (new := (cluster.spec.snapshot_interval, cluster.spec.snapshot_keep)):
             self._settings, self._tuned = new, self.clock()
+        if self._unlock_version != cluster.unlock_version:  # snapshots are encrypted again
+            self._unlock_version, self._tuned = cluster.unlock_version, self.clock()
         interval = self._settings[0]
         for name in self.view.truth.roles if 0 < interval <= index else ():
             raft = None if name in self._due else self._raft_of(name)
