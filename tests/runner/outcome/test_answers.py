@@ -9,6 +9,7 @@ from simswarm.runner.outcome.answers.logs import LogsAreComplete
 from simswarm.swarm.agent.logs import LogPublisher
 from simswarm.swarm.base.errors import FailedPrecondition, InvalidSpec, NameConflict
 from simswarm.swarm.base.values import replace
+from simswarm.swarm.manager.ca.rotation import RotationPlan
 from simswarm.swarm.manager.controlapi import api, cluster, networks, services
 from simswarm.swarm.wire import control
 
@@ -33,6 +34,7 @@ events:
   - {at: 2500ms, docker: service update --label-add a=b web}
   - {at: 2600ms, docker: service rollback web}
   - {at: 2700ms, docker: swarm join-token --rotate worker}
+  - {at: 2750ms, docker: swarm ca --rotate --detach}
 """
 
 
@@ -74,6 +76,7 @@ BUGS = {
         update_in_place_of_rollback,
     ),
     "--rotate worker' is accepted": (cluster, "_rotate_tokens", lambda root_ca, *_: root_ca),
+    "--detach' is accepted": (cluster, "plan_rotation", lambda root_ca, *_: RotationPlan(root_ca)),
     "gets a list that lacks": (api, "list_tasks", lambda *_: control.TaskList(())),
     "has [] of web.": (LogPublisher, "on_printed", lambda *_: None),
 }

@@ -277,13 +277,17 @@ def _is_stored_as(asked: ServiceSpec, stored: ServiceSpec) -> bool:
 
 
 def _is_cluster_updated(request: control.UpdateCluster, old: Cluster, new: Cluster) -> bool:
-    """True if the settings are stored, and exactly the chosen tokens are new."""
+    """True if the settings are stored, and exactly the chosen tokens and root are new."""
     if new.spec != replace(request.spec, signing_certificate=b"", signing_key=b""):
         return False
     if bool(new.unlock_key) != request.spec.autolock:
         return False
     if not (old.root_ca and new.root_ca and old.root_ca.certificate == new.root_ca.certificate):
         return True
+    is_forced = request.spec.force_rotation != old.root_ca.last_forced
+    is_rotated = old.root_ca.rotation != new.root_ca.rotation
+    if is_forced != is_rotated and not request.spec.signing_certificate:
+        return False
     changed = {
         control.Rotate.WORKER_TOKEN: old.root_ca.worker_token != new.root_ca.worker_token,
         control.Rotate.MANAGER_TOKEN: old.root_ca.manager_token != new.root_ca.manager_token,
