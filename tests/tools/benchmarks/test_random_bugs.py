@@ -220,12 +220,13 @@ def check_page(after, unseen, found, folder):
         page.write(before, after, [page.Kind("Late", "No bound.", unseen[:1])], folder)
     with pytest.raises(FailedPrecondition, match=f"{found} is not unseen"):
         page.write(before, after, [page.Kind("Late", "No bound.", [*unseen, found])], folder)
-    page.write(before, after, [page.Kind("Late", "No bound.", unseen)], folder)
+    page.write(before, after, [page.Kind("Late", "No bound.", unseen, harmless=True)], folder)
     text = (folder / "detection-power.md").read_text(encoding="utf-8")
     assert "see** | 5 of 6: **83%** (36%–100%) | 6 of 7: **86%** (42%–100%) |" in text
     assert "| … at either commit | 5 of 7: **71%**" in text
     assert "Found only after: 1. Found only before: 0." in text
     assert "- `run`: `1` → `2` (alters services)" in text
+    assert "Of the 1 that alter what a user would see, we take 1 for harmless" in text
     rows = csv.DictReader((folder / "detection-power.csv").read_text().splitlines())
     assert [row["key"] for row in rows if row["kind"] == "Late"] == unseen
 

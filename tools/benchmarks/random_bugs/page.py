@@ -41,6 +41,8 @@ class Kind:
     name: str
     why: str
     changes: list[str]
+    harmless: bool = False
+    """True if the changed swarm is as correct as the original."""
 
 
 @dataclass(frozen=True)
@@ -178,11 +180,20 @@ def _finders(pairs: Sequence[Pair]) -> list[str]:
 
 
 def _unseen(pairs: Sequence[Pair], known: Sequence[Kind]) -> list[str]:
-    lines = ["## The unseen changes", ""]
-    lines += ["These are the ones that remain after. Their kinds are our own judgement.", ""]
+    harmless = {key for kind in known if kind.harmless for key in kind.changes}
+    missed = [p.change.key for p in pairs if p.after.verdict == "unseen" and p.after.is_visible]
+    lines = [
+        "## The unseen changes",
+        "",
+        "These are the ones that remain after. Their kinds are our own judgement, which the shares "
+        f"above don't use. Of the {len(missed)} that alter what a user would see, we take "
+        f"{len(harmless.intersection(missed))} for harmless: the other run is correct, too.",
+        "",
+    ]
     for kind in sorted(known, key=lambda kind: -len(kind.changes)):
         own = [pair for pair in pairs if pair.change.key in kind.changes]
-        lines += [f"### {kind.name} ({len(own)})", "", kind.why, ""]
+        remark = ", harmless" if kind.harmless else ""
+        lines += [f"### {kind.name} ({len(own)}{remark})", "", kind.why, ""]
         for pair in own:
             change, seen = pair.change, ", ".join(pair.after.aspects)
             edit = f"`{change.before}` → `{change.after}`"
