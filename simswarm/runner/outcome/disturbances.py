@@ -6,7 +6,7 @@ Faults of the network and of managers disturb the whole swarm; those of a worker
 A network fault is followed by an aftermath as long as itself, because TCP doubles its waits. A
 swarm on a slow or lossy network, or with wrong clocks, is never calm.
 
-Not here: the much longer aftermath in which a fault may still explain an incident (`calm.py`).
+Not here: the much longer time in which a fault may explain an incident (`causes/calm.py`).
 """
 
 from __future__ import annotations

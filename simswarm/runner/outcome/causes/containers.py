@@ -1,7 +1,7 @@
 """Checks that containers are created, started and stopped as their tasks say.
 
 Source: moby daemon/cluster/executor/container (container.go, controller.go).
-Not here: why a task ends (`task_causes.py`), what is left at the end (`agreement.py`).
+Not here: why a task ends (`tasks.py`), what is left at the end (`agreement.py`).
 """
 
 from __future__ import annotations

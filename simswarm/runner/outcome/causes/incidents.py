@@ -1,6 +1,6 @@
 """Checks that nodes, sessions, leaders and commands fail only when something is wrong.
 
-Not here: tasks (`task_causes.py`), nodes that refuse their disks (`check/swarm/nodes.py`).
+Not here: tasks (`tasks.py`), nodes that refuse their disks (`check/swarm/nodes.py`).
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ A running task on an available node is shut down only
 Source: swarmkit manager/orchestrator/update/updater.go (updateTask, useExistingTask).
 Not here: the number of slots that are down at once, paused updates (`check/swarm/updates.py`),
 changes that need no new tasks (`check/swarm/replacement.py`), tasks that are reported as running
-too early (`containers.py`).
+too early (`causes/containers.py`).
 """
 
 from __future__ import annotations
