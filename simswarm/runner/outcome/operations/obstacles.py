@@ -46,6 +46,7 @@ from simswarm.swarm.model.specs import (
     GenericResource,
     Mount,
     RestartCondition,
+    TaskSpec,
     needs_ingress,
 )
 from simswarm.swarm.model.volumes import CLUSTER, PublishState, Scope, Sharing
@@ -91,6 +92,8 @@ class TaskCheck(GoalCheck):
         self._earlier: dict[str, Durations] = {}
         """By service id: the longest durations of its tasks that are deleted, or whose image may
         have changed since."""
+        self._computed: dict[tuple[int, str, TaskSpec], Durations] = {}
+        """By the revision of the images, service name and spec."""
         self._has_unnoticed_room = False
         """True once a service has changed its networks or ports. The allocator may not notice
         the addresses that this frees."""
@@ -157,8 +160,14 @@ class TaskCheck(GoalCheck):
     def durations(self, service_id: str, tasks: Iterable[Task] = ()) -> Durations:
         """Return the longest durations of these tasks of a service."""
         found = self._earlier.get(service_id, Durations())
-        for name, spec in {(task.service_name, task.spec) for task in tasks}:
-            found = found.at_least(durations_of(self.run, name, spec))
+        for task in tasks:
+            found = found.at_least(self._durations_of(task.service_name, task.spec))
+        return found
+
+    def _durations_of(self, service: str, spec: TaskSpec) -> Durations:
+        key = (self.run.world.images.revision, service, spec)
+        if (found := self._computed.get(key)) is None:
+            found = self._computed[key] = durations_of(self.run, service, spec)
         return found
 
     def durations_of_service(self, facts: ServiceFacts) -> Durations:
@@ -168,7 +177,7 @@ class TaskCheck(GoalCheck):
             for task in facts.tasks.values()
             if is_desired(task) or task.status.state <= TaskState.RUNNING
         ]
-        found = durations_of(self.run, facts.name, facts.service.spec.task)
+        found = self._durations_of(facts.name, facts.service.spec.task)
         delays = (task.spec.restart.delay for task in facts.tasks.values() if task.spec.restart)
         found = found.at_least(Durations(restart_delay=max(filter(None, delays), default=0)))
         return found.at_least(self.durations(facts.service.id, tasks))

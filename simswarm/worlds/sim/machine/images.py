@@ -127,6 +127,8 @@ class Images:
         self.services: dict[str, KnownService] = {}
         """By name: the services of a real swarm's copy."""
         self._behaviours: dict[str, ImageBehaviour] = {}
+        self.revision = 0
+        """Increases whenever a behaviour is set."""
 
     @property
     def names(self) -> Collection[str]:
@@ -136,6 +138,7 @@ class Images:
     def set(self, name: str, behaviour: ImageBehaviour) -> None:
         """Change an image's behaviour for the next pull, start, …, not for running containers."""
         self._behaviours[name] = behaviour
+        self.revision += 1
 
     def of(self, name: str) -> ImageBehaviour:
         """Return an image's behaviour; `name`, `name:latest`, `name@sha256:…` are one image."""
