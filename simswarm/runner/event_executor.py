@@ -514,6 +514,10 @@ class EventExecutor:
             active.append(f"network faults of {whose} are still in force at the end")
         return [*active, *self._machine_faults.active_faults()]
 
+    def wrong_timing(self) -> list[str]:
+        """Describe the active faults of clocks and speeds."""
+        return self._machine_faults.wrong_timing()
+
     # ── images and containers ────────────────────────────────────────────────────────────────
 
     def _change_images(self, event: Event, action: actions.ChangeImages) -> Undo:

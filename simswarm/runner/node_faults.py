@@ -64,6 +64,17 @@ class MachineFaults:
         faulty = [name for name in names if not self.has_healthy_disk(name)]
         return [f"the disk of {name} is still faulty at the end" for name in faulty]
 
+    def wrong_timing(self) -> list[str]:
+        """Name the nodes that are still slow at the end, or whose clock is still wrong."""
+        found = []
+        for nodes, fault in self._faults.values():
+            for name in nodes:
+                if isinstance(fault, actions.ClockFault):
+                    found.append(f"the clock of {name} is still wrong at the end")
+                elif isinstance(fault, actions.Slow) and self._newest(name, "service_time", 0):
+                    found.append(f"{name} is still slow at the end")
+        return found
+
     def _disk_faults(self, name: str) -> list[actions.DiskFault]:
         return [
             fault

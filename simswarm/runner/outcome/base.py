@@ -62,6 +62,11 @@ class OutcomeCheck(Invariant):
     def on_answer(self, exchange: Exchange) -> None:
         """Follow the answer to a request of a docker command."""
 
+    def obstacle(self) -> str:
+        """Say why no check may expect the swarm to settle; empty if this one knows no reason.
+        Called before each round of `missing`."""
+        return ""
+
     def missing(self) -> str:
         """Say what the swarm has yet to achieve; empty if nothing. Called once a second while it
         settles."""

@@ -7,6 +7,7 @@ no quorum is left, and the result then says so.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from typing import get_args
 
 from simswarm.check.invariant import Announce, notify, stop
 from simswarm.runner.client import Exchange
@@ -28,6 +29,7 @@ from simswarm.runner.outcome.network.suspicions import DeathsAreNoticed, Suspici
 from simswarm.runner.outcome.network.tables import TablesAreRight
 from simswarm.runner.outcome.operations.certificates import CertificatesAreRenewed, RotationsEnd
 from simswarm.runner.outcome.operations.cluster import (
+    NO_QUORUM,
     CallsAreAnswered,
     ManagersCatchUp,
     NodeStatesBecomeTrue,
@@ -50,9 +52,12 @@ from simswarm.runner.outcome.work.task_pace import TasksAdvancePromptly
 from simswarm.runner.outcome.work.update_availability import UpdatesKeepAvailability
 from simswarm.runner.outcome.work.update_pace import UpdatesKeepTheirPace
 from simswarm.runner.timeline import Timeline
+from simswarm.scenario.model import Scenario, actions
 from simswarm.swarm.base.time import SECOND, Instant, format_duration
 from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.raft import RaftMessage
 from simswarm.swarm.store import Change
+from simswarm.swarm.wire.dispatcher import Heartbeat, UpdateTaskStatus
 
 CHECKS: tuple[type[OutcomeCheck], ...] = (
     # networks
@@ -97,6 +102,8 @@ CHECKS: tuple[type[OutcomeCheck], ...] = (
     RootRotationsKeepTheirPace,
     WorkStaysWithinBounds,
 )
+_REPEATED = {kind.__name__ for kind in (*get_args(RaftMessage), Heartbeat, UpdateTaskStatus)}
+"""The kinds of messages that are sent again if no answer comes."""
 
 
 class OutcomeChecks:
@@ -169,18 +176,30 @@ class OutcomeChecks:
         view = self._run.view
         if any(invariant.violations for invariant in self._run.monitor.invariants):
             return "an invariant was violated"
-        if faults := self._actions.faults_in_force():
+        if faults := [*self._actions.faults_in_force(), *self._actions.wrong_timing()]:
             return faults[0]
+        if lost := _lost_for_good(self._run.scenario):
+            return f"a link has dropped {lost[0]}, which nobody sends again"
         if not any(map(view.reaches_quorum, view.members)):
-            return "the managers have no quorum"
-        return ""
+            return NO_QUORUM
+        return next(iter(self._ask(lambda check: check.obstacle()).values()), "")
 
     def _missing(self) -> dict[OutcomeCheck, str]:
+        return self._ask(lambda check: check.missing())
+
+    def _ask(self, question: Callable[[OutcomeCheck], str]) -> dict[OutcomeCheck, str]:
+        """Return the checks' answers that aren't empty."""
         found = {}
         for check in self.checks:
             try:
-                if not check.stopped and (what := check.missing()):
+                if not check.stopped and (what := question(check)):
                     found[check] = what
             except Exception as error:  # as in `notify`: the rule is then unknown
                 stop([check], error)
         return found
+
+
+def _lost_for_good(scenario: Scenario) -> list[str]:
+    """Return the kinds of messages that a scenario drops, and whose senders rely on TCP."""
+    links = (one.action for one in scenario.events if isinstance(one.action, actions.LinkFault))
+    return [kind for link in links for kind in link.drop or () if kind not in _REPEATED]

@@ -69,6 +69,11 @@ class Quirk(Enum):
     )
 
     # operations
+    CHANGE_OF_MANAGERS_IS_FORGOTTEN = (
+        "A manager that crashes before the next write after a demotion forgets that it was "
+        "committed. If it then needs the demoted one's vote, there is never a leader again.",
+        "etcd server/storage/wal/wal.go (Save), raft/node.go (MustSync)",
+    )
     OUTDATED_TASK_IS_FORGOTTEN = (
         "The scheduler forgets a pending task that fits nowhere once its service has a newer spec.",
         "swarmkit manager/scheduler/scheduler.go (noSuitableNode)",

@@ -13,6 +13,7 @@ from simswarm.runner.outcome.operations.goals import GoalCheck
 from simswarm.runner.results.run import Run
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.manager.manager import Manager
+from simswarm.swarm.node.swarm_lifecycle import SwarmLifecycle
 
 ORCHESTRATOR = "manager.orchestrator"
 JOB = "service create --name job --mode replicated-job --replicas 3 --max-concurrent 1"
@@ -169,6 +170,31 @@ def test_a_manager_that_stays_behind_is_a_violation(monkeypatch):
     monkeypatch.setattr(Manager, "boot", ignore_peers_after_a_restart)
     found = violations(run(*events, managers=3))
     assert "m3 at index" in found["managers have a leader and catch up"]
+
+
+def test_a_forgotten_demotion_is_named_and_leaves_the_end_unjudged():
+    crash = "{at: 4s, crash: {target: m1, lose: unsynced}, for: 500ms}"
+    done = run("{at: 3s, demote: m2}", crash, managers=2, cluster="node: {boot: 0s}")
+    assert violations(done) == {}
+    assert done.result["outcome"]["quirks"] == ["change of managers is forgotten"]
+    assert "count on the vote" in done.result["outcome"]["not_judged"]
+
+
+def test_a_locked_manager_does_not_count_for_the_quorum():
+    events = (docker("swarm update --autolock", 1), "{at: 4s, crash: m1, for: 500ms}")
+    done = run(*events, cluster="node: {boot: 0s}")
+    assert done.result["outcome"]["not_judged"] == "the managers have no quorum"
+
+
+def test_a_manager_that_does_not_start_again_is_a_violation(monkeypatch):
+    def start_only_once(lifecycle, member, disk, own):
+        if not disk:
+            start(lifecycle, member, disk, own)
+
+    start = SwarmLifecycle._start_manager
+    monkeypatch.setattr(SwarmLifecycle, "_start_manager", start_only_once)
+    found = violations(run("{at: 4s, crash: m1, for: 500ms}", cluster="node: {boot: 0s}"))
+    assert "there is no leader" in found["managers have a leader and catch up"]
 
 
 def test_a_call_without_an_answer_is_a_violation(monkeypatch):

@@ -52,7 +52,16 @@ def test_the_swarm_settles_only_after_its_last_fault():
 
 @pytest.mark.parametrize(
     ("fault", "reason"),
-    [("pause: w1", "w1 is still paused at the end"), ("crash: m1", "the managers have no quorum")],
+    [
+        ("pause: w1", "w1 is still paused at the end"),
+        ("crash: m1", "the managers have no quorum"),
+        ("slow: {target: w1, service_time: 10ms}", "w1 is still slow at the end"),
+        ("clock: {target: m1, jump: 2h}", "the clock of m1 is still wrong at the end"),
+        (
+            "link: {drop: Assignments}, for: 1s",
+            "a link has dropped Assignments, which nobody sends again",
+        ),
+    ],
 )
 def test_the_result_says_why_an_end_was_not_judged(fault, reason):
     run = simswarm.run(SCENARIO % f"{{at: 1s, {fault}}}")

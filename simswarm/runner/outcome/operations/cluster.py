@@ -8,6 +8,7 @@ from simswarm.runner.client import RESPONSE_TIMEOUT
 from simswarm.runner.outcome.base import Observed
 from simswarm.runner.outcome.operations.goals import Goal, GoalCheck, State, Verdict, unless
 from simswarm.runner.outcome.operations.machines import Machines
+from simswarm.runner.outcome.quirks import Quirk
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.defaults import (
@@ -16,11 +17,14 @@ from simswarm.swarm.model.defaults import (
     UNKNOWN_GRACE_MULTIPLIER,
 )
 from simswarm.swarm.model.objects import Cluster
+from simswarm.swarm.raft import Raft
+from simswarm.swarm.raft.quorum import VoteResult, tally
 from simswarm.swarm.store import Change, Store
 from simswarm.swarm.store.tables import KINDS
 
 ELECTIONS = 3
 """The number of election timeouts after which there is a leader, even if votes are split."""
+NO_QUORUM = "the managers have no quorum"
 _UNLIMITED = ("swarm leave", "swarm init", "service logs", "events")
 """Commands that wait for containers, for other nodes, or for the user."""
 
@@ -29,19 +33,55 @@ class ManagersCatchUp(GoalCheck):
     """There is a leader, and every manager that works has its store."""
 
     rule = "managers have a leader and catch up"
+    record_kinds = ("node.manager",)
 
     def __init__(self, run: Observed) -> None:
         super().__init__(run)
         self._index: int | None = None
         """The leader's index at the first look."""
+        self._started: set[str] = set()
+        """The nodes that have got a membership in the Raft group, and haven't given it up."""
+
+    def on_record(self, record: TraceRecord) -> None:
+        if record.get("action") == "start":
+            self._started.add(record.node)
+        else:
+            self._started.discard(record.node)
+
+    def obstacle(self) -> str:
+        """Find members that are up but can't vote: they are locked, have no valid certificate, or
+        were added by a leader that was gone before it told them."""
+        if self.is_forced_cluster:
+            return ""
+        members, truth = self.view.members, self.view.truth
+        valid = [one for one in Machines(self.run).running.values() if one.has_valid_certificate]
+        able = [
+            one.node.manager
+            for one in valid
+            if one.name in members
+            and truth.serves(one.name)
+            and (one.node.manager is not None or one.name in self._started or truth.leader)
+        ]
+        if 2 * len(able) <= len(members):
+            return NO_QUORUM
+        if truth.leader or None in able:
+            return ""
+        managers = (one.node.manager for one in valid if one.node.manager is not None)
+        rafts = [manager.replica.consensus.raw.raft for manager in managers]
+        if any(_can_win(raft, rafts) for raft in rafts):
+            return ""
+        if all(set(raft.membership.voters) == truth.group.keys() for raft in rafts):
+            return ""
+        self.excuse(Quirk.CHANGE_OF_MANAGERS_IS_FORGOTTEN)
+        return "the managers that are up count on the vote of one that is gone"
 
     def goals(self, machines: Machines) -> Iterator[Goal]:
         raft, leader = self.run.scenario.cluster.raft, machines.leader
         takes = ELECTIONS * 2 * raft.election_tick * raft.tick
-        term = self.view.truth.changes_since_up
-        yield Goal(term, unless(leader is not None, "there is no leader"), takes)
         if leader is None:
+            yield Goal((None, self.view.truth.changes_since_up), "there is no leader", takes)
             return
+        yield Goal(None, Verdict.REACHED)
         self._index = leader.store.index if self._index is None else self._index
         for name, manager in machines.managers.items():
             if manager is not leader:
@@ -57,6 +97,13 @@ class ManagersCatchUp(GoalCheck):
                     f"{kind.__name__.lower()} than the leader at index {leader.index}"
                 )
         return Verdict.REACHED
+
+
+def _can_win(candidate: Raft, running: Sequence[Raft]) -> bool:
+    """True if a majority of the members that a manager knows of may vote for it."""
+    end = (candidate.last_index, candidate.log.last_term)
+    votes = {raft.id: raft.log.is_up_to_date(*end) for raft in running}
+    return candidate.is_voter and tally(votes, candidate.membership) is VoteResult.WON
 
 
 class NodeStatesBecomeTrue(GoalCheck):
@@ -86,7 +133,7 @@ class NodeStatesBecomeTrue(GoalCheck):
             if expected is None:
                 continue
             missing = f"{name} is {state.name.lower()} instead of {expected.name.lower()}"
-            yield Goal((id, term, expected), unless(state == expected, missing), takes)
+            yield Goal((id, term, expected, state), unless(state == expected, missing), takes)
             if id in machines.working and (agent := machines.working[id].node.agent):
                 missing = f"{name} has no session"
                 yield Goal((id, term), unless(agent.is_registered, missing), takes)

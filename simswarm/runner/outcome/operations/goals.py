@@ -58,6 +58,11 @@ class GoalCheck(OutcomeCheck):
         self._closed: set[Hashable] = set()
         self._awaited: set[Hashable] = set()
 
+    @property
+    def is_forced_cluster(self) -> bool:
+        """True after `--force-new-cluster`: nodes may follow either group, so nothing is judged."""
+        return self.run.monitor.trust.certificates.is_forced_cluster
+
     def goals(self, machines: Machines) -> Iterator[Goal]:
         """Yield the goals with their present states."""
         raise NotImplementedError
@@ -65,12 +70,11 @@ class GoalCheck(OutcomeCheck):
     def missing(self) -> str:
         if self.settling_since is None:
             self.settling_since = self.clock()
-        machines = Machines(self.run)
-        if not machines.can_have_leader:
+        if self.is_forced_cluster:
             return ""
         left = self.settling_since + SETTLING_LIMIT - MARGIN - self.clock()
         first = ""
-        for key, state, takes in self.goals(machines):
+        for key, state, takes in self.goals(Machines(self.run)):
             if key in self._closed:
                 continue
             if isinstance(state, str) and (

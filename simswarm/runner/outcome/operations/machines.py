@@ -69,14 +69,6 @@ class Machines:
         return not config.managers or not self._addresses.isdisjoint(known)
 
     @property
-    def can_have_leader(self) -> bool:
-        """True if a majority of the managers can work. After `--force-new-cluster`, nodes may
-        follow either group, and nothing is expected."""
-        run = self._run
-        is_forced = run.monitor.trust.certificates.is_forced_cluster
-        return not is_forced and 2 * len(self.managers) > len(run.view.members)
-
-    @property
     def leader(self) -> Manager | None:
         """The leader, once it has applied the entries of earlier terms."""
         manager = self.managers.get(self._run.view.truth.leader)
