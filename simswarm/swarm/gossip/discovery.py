@@ -143,8 +143,11 @@ class ServiceDiscovery:
         return None
 
     def balancer_of_port(self, published: int) -> LoadBalancer | None:
-        """Return the load balancer behind a published port; None if the port is closed."""
-        for key, binding in self.services.items():
+        """Return the load balancer behind a published port; None if the port is closed.
+
+        Each service appends a firewall rule that marks the port's packets, so the last one wins.
+        """
+        for key, binding in reversed(self.services.items()):
             balancer = binding.balancers.get(self.ingress)
             is_published = any(port.published == published for port in key.ports)
             if is_published and balancer is not None and balancer.weights is not None:
