@@ -18,11 +18,12 @@ class Quirk(Enum):
     FALSE_TOMBSTONE = (
         "A node that hears late of another one leaving a network also deletes the entries that "
         "this one has written since it came back.",
-        "moby#47728",
+        "libnetwork networkdb/networkdb.go (deleteNodeNetworkEntries); moby/moby#47728, fixed in "
+        "Engine 25.0.13 and 29.0",
     )
     OLD_GOSSIP_NAME = (
         "A node that hears a restarted node's old name after its new one drops that node.",
-        "moby#53688",
+        "libnetwork networkdb/nodemgmt.go (purgeReincarnation); moby/moby#53688",
     )
     SPLIT_GOSSIP = (
         "Two gossip groups stay apart if neither takes a node of the other for failed, and each "
@@ -30,28 +31,31 @@ class Quirk(Enum):
         "libnetwork networkdb/cluster.go (rejoinClusterBootStrap)",
     )
     MISSED_GOSSIP_KEYS = (
-        "A node that has missed several rotations of the gossip keys installs only the newest "
-        "key, and can't gossip until the next rotation.",
-        "swarmkit#1954",
+        "A node that has missed several rotations of the gossip keys installs only the newest key, "
+        "and can't gossip until the next rotation.",
+        "libnetwork agent.go (handleKeyChange); moby/swarmkit#1954",
     )
     SYNC_ENABLES_A_TASK = (
         "A node that learns by a full sync that a task is disabled takes it for a new one, and "
         "sends it requests until it has ended.",
-        "libnetwork networkdb/cluster.go (bulkSyncNode), agent.go (handleEpTableEvent)",
+        "libnetwork networkdb/cluster.go (bulkSyncNode), agent.go (handleEpTableEvent); fixed in "
+        "Engine 25.0.13 and 29.0",
     )
     UNBOUND_TASK = (
         "A task that is updated while it waits for its health check never gets names or requests.",
-        "moby#35508",
+        "moby daemon/cluster/executor/container/controller.go (Start); moby/moby#35508",
     )
     SHARED_VIRTUAL_IP = (
-        "If a node has two load balancers for one virtual IP or port, as after a change of "
-        "published ports, only the first gets tasks.",
-        "moby#41364",
+        "Of two load balancers on a node with one virtual IP, as after a change of published "
+        "ports, only the first gets tasks. Of two with one port, only the last gets requests.",
+        "libnetwork service_linux.go (addLBBackend, configureFWMark); moby/moby#41364, fixed for "
+        "virtual IPs in Engine 29.7",
     )
     CHANGED_SERVICE_NAMES = (
         "A service's virtual IP and its names on a node are those of the first task there, and "
         "only those of the last task are removed.",
-        "libnetwork service_common.go (addServiceBinding, rmServiceBinding)",
+        "libnetwork service_common.go (addServiceBinding, rmServiceBinding); fixed for aliases in "
+        "Engine 29.5",
     )
     OLD_BALANCER_ADDRESS = (
         "A node keeps its old address on a network if the managers take it off the network and "
@@ -61,7 +65,7 @@ class Quirk(Enum):
     ADDRESS_CLAIMED_TWICE = (
         "A node that was removed, or hears no manager, goes on announcing its addresses. If they "
         "are given out again, other nodes keep sending packets for them to it.",
-        "libnetwork drivers/overlay/peerdb.go (peerAddOp)",
+        "libnetwork drivers/overlay/peerdb.go (peerAddOp; peerAdd in Engine 29)",
     )
     REUSED_TASK_ADDRESS = (
         "A task that gets the address of a disabled task of its service keeps the weight 0.",
@@ -79,7 +83,7 @@ class Quirk(Enum):
     )
     OLD_NETWORK_KEEPS_ITS_NAME = (
         "A task can't start while its node has a removed network of the same name.",
-        "moby daemon/cluster/executor/container/controller.go (Start)",
+        "moby daemon/cluster/executor/container/controller.go (Start), adapter.go (createNetworks)",
     )
     VOLUME_NOT_PUBLISHED_AGAIN = (
         "A task waits for ever for a volume that was just being unpublished from its node.",
@@ -90,7 +94,7 @@ class Quirk(Enum):
         "swarmkit manager/orchestrator/update/updater.go (updateTask)",
     )
     UPDATE_AWAITS_SILENT_TASKS = (
-        "An update waits a minute for each old task whose end no node reports.",
+        "A stop-first update waits a minute for each old task whose end no node reports.",
         "swarmkit manager/orchestrator/restart/restart.go (DelayStart)",
     )
     SAME_SPEC_KEEPS_THE_OLD_UPDATE = (
@@ -102,7 +106,7 @@ class Quirk(Enum):
         "swarmkit manager/orchestrator/task.go (IsTaskDirty)",
     )
     GLOBAL_UPDATE_WITHOUT_TASKS = (
-        "The update of a global service doesn't end if no active node has a task of it.",
+        "An update or rollback of a global service may not end if no active node has a task of it.",
         "swarmkit manager/orchestrator/global/global.go (reconcileServices)",
     )
     ROLLBACK_OF_JOB_NEVER_ENDS = (
@@ -110,22 +114,24 @@ class Quirk(Enum):
         "swarmkit manager/controlapi/service.go (UpdateService), manager/orchestrator/jobs",
     )
     JOBS_IGNORE_NODES = (
-        "A job's task stays on a node that is drained, down or removed.",
-        "swarmkit manager/orchestrator/jobs/orchestrator.go (handleEvent)",
+        "Jobs don't watch nodes, so a task may stay on one that is drained or down. A global job's "
+        "task on a removed node is replaced by one for the same node.",
+        "swarmkit manager/orchestrator/jobs/orchestrator.go (handleEvent), global/reconciler.go "
+        "(ReconcileService)",
     )
     SECOND_LEADERSHIP_DOUBLES_JOBS = (
-        "A manager that leads for the second time creates each task of a job twice.",
-        "moby/moby#53632",
+        "A manager that leads for the second time may create each task of a job twice.",
+        "swarmkit manager/manager.go (becomeFollower); moby/moby#53632",
     )
     REMOVED_JOB_KEEPS_ITS_TASKS = (
         "Before Engine 23.0.2, the tasks of a removed job stay.",
-        "moby/swarmkit 75e563b4b",
+        "swarmkit manager/orchestrator/jobs/orchestrator.go (handleEvent); moby/swarmkit 75e563b4b",
     )
 
     # tasks and nodes
     START_BEFORE_SECRETS = (
-        "After a boot, a node starts its tasks before it has their secrets and configs again, and "
-        "they fail.",
+        "After a boot, a node may start a task before it has its secrets and configs again, and "
+        "the task fails.",
         "swarmkit agent/worker.go (Init), agent/secrets/secrets.go",
     )
     RUNNING_BEFORE_HEALTHY = (
@@ -141,19 +147,22 @@ class Quirk(Enum):
         "swarmkit manager/orchestrator/constraintenforcer; moby/swarmkit 770a4d305, d67eec88a",
     )
     PENDING_TASKS_DISPLACE_OTHERS = (
-        "A task is rejected if it doesn't fit beside a global service's task that waits for room.",
+        "A task may be rejected if it doesn't fit beside a global service's task that waits for "
+        "room.",
         "swarmkit manager/orchestrator/constraintenforcer (rejectNoncompliantTasks)",
     )
     ENDED_TASKS_KEEP_RESERVATIONS = (
-        "Before Engine 29.6, a task is rejected if it doesn't fit beside tasks that have ended.",
+        "Before Engine 29.6, a task may be rejected if it doesn't fit beside tasks that have ended "
+        "but weren't shut down, such as those of a job.",
         "swarmkit manager/orchestrator/constraintenforcer; moby/swarmkit 4e661c892",
     )
 
     # updates and work
     TASK_IS_REJECTED_AGAIN = (
-        "A rejected task that still waits for its restart is rejected and written again at every "
-        "change of its unsuitable node.",
-        "swarmkit manager/orchestrator/constraintenforcer (rejectNoncompliantTasks)",
+        "Before Engine 29.6, a rejected task that still waits for its restart is rejected and "
+        "written again at every change of its unsuitable node.",
+        "swarmkit manager/orchestrator/constraintenforcer (rejectNoncompliantTasks); moby/swarmkit "
+        "4e661c892",
     )
     SECOND_UPDATE_STOPS_OLD_TASK = (
         "An update that finds an up-to-date task beside the old one, as a failed or interrupted "
