@@ -244,9 +244,8 @@ class EventExecutor:
         elif name in view.truth.down and name in view.truth.lost_disks:
             self.boots.forget(name)
             self._world.reinstall(joining_config(self._cluster, name))
-        managers = [
-            member for member in view.members if view.truth.serves(member) and member != name
-        ]
+        others = [member for member in view.members if member != name]
+        managers = [member for member in others if view.truth.serves(member)] or others
         words = f"swarm join --token {action.role} {' '.join(managers[:1])}"
         self._record(event, (name,), f"{name}: {words}")
         make = partial(operations.join, managers, current_token(view, action.role))

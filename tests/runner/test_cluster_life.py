@@ -92,6 +92,17 @@ expect:
     assert result["raft"]["members"] == ["m1", "m2", "m3", "m9"]
 
 
+def test_a_machine_that_joins_while_all_managers_are_down_gets_in_when_they_are_back():
+    run("""
+until: 40s
+events:
+  - {at: 1s, for: 2s, crash: managers}
+  - {at: 2s, join: w9}
+expect:
+  - {at_end: nodes.w9.status == 'ready'}
+""")
+
+
 def test_a_manager_that_leaves_by_force_still_counts_until_it_is_demoted():
     run("""
 events:
