@@ -19,6 +19,7 @@ Source: swarmkit design/task_model.md, manager/orchestrator/taskreaper, manager/
 from __future__ import annotations
 
 from collections.abc import Container, Sequence
+from typing import NamedTuple
 
 from simswarm.check.swarm.committed_history import (
     RACE_WINDOW,
@@ -36,6 +37,7 @@ from simswarm.check.swarm.tasks import describe
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.model.objects import (
     STATE_NAMES,
+    Cluster,
     Issuance,
     Node,
     NodeState,
@@ -46,9 +48,6 @@ from simswarm.swarm.model.objects import (
 from simswarm.swarm.model.specs import Availability, Replicated
 from simswarm.swarm.store import Change, Created, Deleted, Updated
 
-REAPER_SLACK = 2
-"""Ended tasks that a slot may briefly have beyond the limit: one that is about to be deleted, and
-one left by a leader that crashed."""
 TIME_LIMIT: Duration = 5 * SECOND
 """Longer than any batch of changes takes."""
 EPSILON: Duration = 500 * MILLISECOND
@@ -290,38 +289,65 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
                 self.fail(f"{describe(task)} stays on {node.name}, which {why}")
 
 
+class _Surplus(NamedTuple):
+    """The ended tasks that a slot had when it got a new one, if they exceeded the limit."""
+
+    service_id: str
+    ended: list[str]
+    limit: int
+    leadership: int
+
+
 class HistoryLimitIsRespected(HistoryInvariant):
-    """A slot keeps no more ended tasks than the history limit allows."""
+    """When a slot gets a new task, its ended tasks beyond the history limit are deleted.
+
+    Only the leader that has created the task knows that the slot is due. Until the next task is
+    created, a slot keeps what an earlier leader or a higher limit has left, and what ends later.
+    """
 
     rule = "task history limit is respected"
-    watched_kinds = (Task,)
+    watched_kinds = (Task, Service, Cluster)
+
+    def __init__(self, history: CommittedHistory) -> None:
+        super().__init__(history)
+        self._due: dict[str, _Surplus] = {}
+        """By the id of the new task."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
-        cluster = self._history.cluster
-        for task in self._history.created:
-            service = self._history.services.get(task.service_id)
-            if service is None or service.job is not None or cluster is None:
+        history = self._history
+        if history.other_changes:
+            self._due = {
+                id: due for id, due in self._due.items() if self._limit(due.service_id) == due.limit
+            }
+        for task in history.created:
+            if (limit := self._limit(task.service_id)) < 0:
                 continue
-            policy = service.spec.task.restart
-            limit = cluster.spec.task_history_limit
-            if policy is not None and policy.max_attempts > 0:
-                limit = policy.max_attempts + 1
             self.checked += 1
-            if limit >= 0:
-                self._check(task, service, limit)
+            in_slot = history.tasks_in(slot_of(task))
+            ended = [other.id for other in in_slot if other.status.state > TaskState.RUNNING]
+            if len(ended) > limit:
+                self._due[task.id] = _Surplus(task.service_id, ended, limit, history.leadership)
+                history.deadlines.expect(self, task.id, TIME_LIMIT)
 
-    def _check(self, task: Task, service: Service, limit: int) -> None:
-        since = task.meta.created_at - SECOND
-        ended = sum(
-            1
-            for other in self._history.tasks_in(slot_of(task))
-            if other.status.state > TaskState.RUNNING
-            and not is_desired(other)
-            and (other.status.applied_at or other.status.timestamp) < since
-        )
-        if ended > limit + REAPER_SLACK:
-            name = service.spec.name
-            self.fail(f"a slot of {name} has {ended} ended tasks (limit {limit})")
+    def on_deadline(self, key: str) -> None:
+        """Report a slot that still has too many of the tasks that had ended before this one."""
+        history, due = self._history, self._due.pop(key, None)
+        if due is None or due.leadership != history.elections():
+            return
+        left = sum(id in history.tasks for id in due.ended)
+        if left > due.limit:
+            name = history.services[due.service_id].spec.name
+            self.fail(f"a slot of {name} has {left} ended tasks (limit {due.limit})")
+
+    def _limit(self, service_id: str) -> int:
+        """Return the history limit of a service; negative if it has none."""
+        service, cluster = self._history.services.get(service_id), self._history.cluster
+        if service is None or service.job is not None or cluster is None:
+            return -1
+        policy = service.spec.task.restart
+        if policy is not None and policy.max_attempts > 0:
+            return policy.max_attempts + 1
+        return cluster.spec.task_history_limit
 
 
 class DownNodesMissedHeartbeats(HistoryInvariant):

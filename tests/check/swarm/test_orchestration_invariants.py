@@ -14,6 +14,7 @@ from simswarm.check.swarm.deadlines import LeaderStalls
 from simswarm.check.swarm.nodes import NodesForgetDeletedTasks
 from simswarm.check.swarm.orchestration import (
     DownNodesMissedHeartbeats,
+    HistoryLimitIsRespected,
     RunningTasksAreNotDeleted,
     ScaleDownPrefersUnassignedTasks,
     UnavailableNodesLoseTheirTasks,
@@ -34,6 +35,7 @@ from simswarm.check.swarm.updates import UpdatesRespectParallelism
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.objects import (
+    Cluster,
     JobStatus,
     Meta,
     Node,
@@ -48,6 +50,7 @@ from simswarm.swarm.model.objects import (
     UpdateStatus,
 )
 from simswarm.swarm.model.specs import (
+    ClusterSpec,
     ContainerSpec,
     GenericResource,
     Global,
@@ -87,6 +90,7 @@ class Watch:
         self.whole = ServicesHaveDesiredTasks(self.history)
         self.starts = DelayedTasksAreStarted(self.history)
         self.spread = TasksAreSpreadEvenly(self.history)
+        self.short = HistoryLimitIsRespected(self.history)
         self.spared = ScaleDownPrefersUnassignedTasks(self.history)
 
     def commit(self, *changes: Change, waited: int = 0) -> None:
@@ -95,7 +99,7 @@ class Watch:
         self.now += waited
         self.history.on_committed(changes, self.index)
         early = (self.kept, self.in_vain, self.in_time, self.heartbeats)
-        late = (self.over, self.whole, self.starts, self.spared, self.spread)
+        late = (self.over, self.whole, self.starts, self.spared, self.spread, self.short)
         for one in (*early, *late, self.back, self.pace, self.limited):
             one.on_committed(changes, self.index)
 
@@ -363,6 +367,26 @@ def test_an_ended_task_marked_for_removal_is_deleted_soon(watch, state, after, h
     watch.commit(Updated(told, old))
     watch.wait(after * SECOND)
     assert watch.over.holds is holds
+
+
+@pytest.mark.parametrize("then", ["nothing", "reaped", "election", "higher limit"])
+def test_the_leader_that_creates_a_task_shortens_the_history_of_its_slot(watch, then):
+    cluster = Cluster("c", spec=ClusterSpec(task_history_limit=1))
+    failed = TaskStatus(TaskState.FAILED)
+    ended = [replace(running(id, TaskState.SHUTDOWN), status=failed) for id in ("t1", "t2")]
+    watch.commit(*map(Created, ended))
+    watch.commit(Created(cluster), Created(Service("s", spec=ServiceSpec("web", task=TASK))))
+    watch.wait(SECOND)
+    watch.commit(Created(running("t3", TaskState.RUNNING)))
+    match then:
+        case "reaped":
+            watch.commit(Deleted(ended[0]))
+        case "election":
+            watch.elections += 1
+        case "higher limit":
+            watch.commit(Updated(replace(cluster, spec=ClusterSpec(task_history_limit=2)), cluster))
+    watch.wait(6 * SECOND)
+    assert watch.short.holds is (then != "nothing")
 
 
 def over(watch: Watch) -> None:
