@@ -34,7 +34,7 @@ TABLE_RECORDS = ("agent.session", "overlay.")
 
 
 class _Balancer(NamedTuple):
-    """What a task says about its service on one network."""
+    """A service on one network, as one of its tasks describes it."""
 
     network: str
     service: str
@@ -45,7 +45,7 @@ class _Balancer(NamedTuple):
 
 @dataclass(slots=True, eq=False)
 class _History:
-    """What one node has had in its tables since it began to gossip."""
+    """The contents of one node's tables since it began to gossip."""
 
     addresses: dict[_Balancer, dict[str, str]] = field(default_factory=dict)
     """Those of the tasks that it knows now, by task."""
