@@ -36,6 +36,12 @@ events:
   - {at: 2700ms, docker: swarm join-token --rotate worker}
   - {at: 2750ms, docker: swarm ca --rotate --detach}
 """
+CONFIG = """\
+  networks: {back: {}}
+  configs: {tuning: {file: tuning}}
+  x-simswarm: {files: {config: {tuning: {base64: "eA=="}}}}
+"""
+ADD_CONFIG = "  - {at: 2800ms, docker: service update --config-add tuning web}\n"
 
 
 def run_checks(monkeypatch, scenario=SCENARIO):
@@ -93,3 +99,12 @@ def test_a_scenario_may_have_malformed_commands_unless_it_says_otherwise(monkeyp
     malformed = SCENARIO + "  - {at: 2800ms, docker: service create --name no! web:1}\n"
     assert run_checks(monkeypatch, malformed)[0].violations
     assert not run_checks(monkeypatch, malformed.replace("x-commands: valid\n", ""))[0].violations
+
+
+def test_a_config_that_a_service_has_already_may_be_refused(monkeypatch):
+    twice = SCENARIO.replace("  networks: {back: {}}\n", CONFIG) + 2 * ADD_CONFIG
+    twice = twice.replace("2800ms", "2780ms", 1)
+    monkeypatch.setattr(checks, "CHECKS", (AnswersAreTrue,))
+    done = simswarm.run(twice)
+    assert any("conflicting target" in str(record.get("error")) for record in done.trace)
+    assert not [one.name for one in done.invariants if one.violations]

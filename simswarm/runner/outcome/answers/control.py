@@ -251,10 +251,13 @@ def _ports(spec: ServiceSpec) -> Sequence[Port]:
 def _contradicts_itself(spec: ServiceSpec) -> bool:
     """True if settings that are valid by themselves don't go together."""
     published = [(port.published, port.protocol) for port in _ports(spec) if port.published]
-    targets = [mount.target for mount in spec.task.container.mounts]
+    container = spec.task.container
+    targets = [mount.target for mount in container.mounts]
+    secrets = [one.file for one in container.secrets]
+    configs = [one.file for one in container.configs if one.file]
     is_dnsrr = spec.endpoint is not None and spec.endpoint.mode is EndpointMode.DNSRR
     return (
-        any(len(set(values)) < len(values) for values in (published, targets))
+        any(len(set(values)) < len(values) for values in (published, targets, secrets, configs))
         or (is_dnsrr and any(port.mode == "ingress" for port in _ports(spec)))
         or (isinstance(spec.mode, ReplicatedJob | GlobalJob) and spec.update is not None)
     )

@@ -89,8 +89,11 @@ class History:
 
     def update(self, kind: type[T], id: str, version: int) -> tuple[T, T] | None:
         """Return an object at a version and after its next change, if there is one."""
-        pairs = pairwise(self.versions(kind, id))
-        return next((pair for pair in pairs if pair[0].meta.version == version), None)
+        for old, new in pairwise(self.versions(kind, id)):
+            # An entry may change an object several times, under one version.
+            if old.meta.version == version != new.meta.version:
+                return old, new
+        return None
 
     def lasting(self, kind: type[T], since: Instant) -> Iterator[T]:
         """Return the newest version of each object that has existed since before a time."""
