@@ -164,6 +164,17 @@ def update(options):
 QUIRKS = {
     "shared virtual ip": update("--publish-rm 80 --publish-add 9090:80"),
     "changed service names": update("--network-rm front --network-add name=front,alias=store"),
+    "old balancer address": swarm(
+        12,
+        "{at: 1s, label: {w1: {disk: ssd}}}",
+        "{at: 1200ms, link: {from: m1, to: w1, oneway: true, hold: true, only: raft}, for: 3s}",
+        "{at: 1210ms, label: {target: w1, remove: disk}}",
+        "{at: 3s, label: {w1: {disk: ssd}}}",
+        web="""
+      image: "web:1"
+      networks: [front]
+      deploy: {placement: {constraints: [node.labels.disk == ssd]}, restart_policy: {delay: 0s}}""",
+    ),
     "missed gossip keys": swarm(
         25,
         "{at: 2s, partition: {groups: [[w1]], only: raft}, for: 17s}",

@@ -154,7 +154,8 @@ class ExpectedTables:
         self._balancers: dict[tuple[str, str], _Balancer] = {}
         """By task and the name of the network."""
         self._detached: set[Fact] = set()
-        """The addresses that the managers took from nodes that had a container on the network."""
+        """The addresses that the managers took from nodes which, by the time they heard of it, had
+        a container on the network."""
 
     def on_committed(self, changes: Sequence[Change]) -> None:
         """Follow the changes of a committed entry."""
@@ -191,8 +192,20 @@ class ExpectedTables:
                 history.left.add(record.get("network"))
             case "add" if balancer := self._balancer(task, record.get("network")):
                 history.add(balancer, task, record.get("address"))
+                if (record.node, task) in self._run.view.truth.containers:
+                    self._on_own_task(record.node, tables, self.tasks[task].node_id)
             case "remove" if balancer := self._balancer(task, record.get("network")):
                 history.remove(balancer, task)
+
+    def _on_own_task(self, name: str, tables: NodeNetworks, node_id: str) -> None:
+        """Note the addresses that a node uses because it hasn't heard yet that it has lost them."""
+        if known := self._run.view.committed.nodes.get(node_id):
+            self._detached.update(
+                facts.peer_fact(one, name)
+                for one in tables.attachments or ()
+                if one not in known.node.attachments
+                and one.network_id in self.networks_in_use(name)
+            )
 
     def _balancer(self, id: str, network: str) -> _Balancer | None:
         if (id, network) not in self._balancers and (task := self.tasks.get(id)):

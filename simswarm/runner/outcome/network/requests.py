@@ -20,6 +20,7 @@ from simswarm.runner.outcome.network.expected import (
     overlays_of,
     port_number,
 )
+from simswarm.runner.outcome.quirks import Quirk
 from simswarm.runner.state.gossip_tables import (
     address_of,
     ingress_ports,
@@ -146,10 +147,13 @@ class RequestsSucceed(OutcomeCheck):
             ]
             addresses = tuple(sorted(address_of(one) for _, one in attachments))
             subjects = {fact.subject for pair in attachments for fact in task_facts(*pair)}
+            virtual_ip = virtual_ip_of(tasks[0], network) if is_balanced else ""
             for node in compared:
                 if own := tables[node].own_address(network):
-                    is_known = _is_right(compared[node], network, subjects.union(addresses))
-                    if is_known and all(
+                    is_known = _is_right(compared[node], network, {own, *subjects, *addresses})
+                    if is_known and tables[node].discovery.endpoints_at(network, virtual_ip):
+                        self.excuse(Quirk.ADDRESS_CLAIMED_TWICE)
+                    elif is_known and all(
                         _is_right(compared[nodes[task.id]], network, {own}) for task in tasks
                     ):
                         yield _Way(node, to, addresses, is_balanced)
