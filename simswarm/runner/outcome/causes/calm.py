@@ -34,9 +34,12 @@ class Calm:
         self._changed_at: dict[str, Instant] = {}
         """Node or `SWARM` → the last time at which it joined, or a role changed."""
         self._leaving: set[str] = set()
+        self._period: Duration = 0
+        """The longest heartbeat period so far: a node learns a new one only with a heartbeat."""
 
     def on_record(self, record: TraceRecord) -> None:
         """Follow a trace record."""
+        self._period = self._longest_period()
         match record.kind:
             case "raft.role":
                 self.leader = self._run.view.truth.leader or self.leader
@@ -81,6 +84,10 @@ class Calm:
         return None if is_changing or self.member(name) is None else since
 
     def _aftermath(self) -> Duration:
-        raft, cluster = self._run.scenario.cluster.raft, self._run.view.committed.cluster
-        period = (cluster and cluster.spec.dispatcher_heartbeat) or HEARTBEAT_PERIOD
+        raft, period = self._run.scenario.cluster.raft, self._longest_period()
         return AFTERMATH + UNKNOWN_GRACE_MULTIPLIER * period + 2 * raft.election_tick * raft.tick
+
+    def _longest_period(self) -> Duration:
+        cluster = self._run.view.committed.cluster
+        present = 0 if cluster is None else cluster.spec.dispatcher_heartbeat or HEARTBEAT_PERIOD
+        return max(self._period, present)

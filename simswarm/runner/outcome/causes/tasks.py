@@ -104,10 +104,11 @@ class FailedTasksHaveCauses(TaskCheck):
         """Return the fact that contradicts an ended task's status; empty if there is none."""
         task, container = followed.task, followed.container
         state, error = task.status.state, task.status.error
+        # The enforcer may also give its error to a task that is orphaned already.
+        if state >= TaskState.REJECTED and error == "assigned node no longer meets constraints":
+            return "" if self._is_misplaced(task) else "its node meets them"
         if state is TaskState.ORPHANED:
             return "" if self._is_node_lost(task) else "its node is in the swarm"
-        if state is TaskState.REJECTED and error == "assigned node no longer meets constraints":
-            return "" if self._is_misplaced(task) else "its node meets them"
         if state is TaskState.REJECTED and error == "attached to volume which is being drained":
             is_drained = any(volume.id in self._drained_volumes for volume in task.volumes)
             return "" if is_drained else "none of its volumes was drained"
