@@ -3,8 +3,9 @@
     a fault begins ──> it ends ──aftermath──> calm ──> the next fault, election or change of members
 
 Faults of the network and of managers disturb the whole swarm; those of a worker only that worker.
-A network fault is followed by an aftermath as long as itself, because TCP doubles its waits. A
-swarm on a slow or lossy network, or with wrong clocks, is never calm.
+The aftermath of a network fault lasts until the messages that it has delayed have arrived, and at
+least as long as the fault itself, because retries double their waits. A swarm on a slow or lossy
+network, or with wrong clocks, is never calm.
 
 Not here: the much longer time in which a fault may explain an incident (`causes/calm.py`).
 """
@@ -21,6 +22,7 @@ from simswarm.scenario.model import Cluster
 from simswarm.swarm.base.effects import Deliver, Effect, Input
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
+from simswarm.swarm.model.defaults import SEND_TIMEOUT
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.dispatcher import Heartbeat, HeartbeatReply, OpenSession
 from simswarm.swarm.wire.forward import ToLeader
@@ -34,14 +36,14 @@ SWARM = ""
 _HEARTBEAT, _OPEN, _FORWARDED, _REPLY = _TAGS = codec.tags(
     Heartbeat, OpenSession, ToLeader, HeartbeatReply
 )
-_DISK_FAULTS = ("slow", "slower", "full", "error", "failing")
+_DISK_FAULTS = ("slow", "full", "error", "failing")
 
 
 class _Fault(NamedTuple):
     node: str
     since: Instant
     delay: Duration
-    """The longest time for which it holds back a message, a write or a step."""
+    """The longest time for which it holds back a call, a write or a step."""
 
 
 class Disturbances:
@@ -143,8 +145,9 @@ class Disturbances:
             case "network.partition" | "network.link" if "raft" not in record.get("only", ["raft"]):
                 return  # it affects only gossip or the traffic of containers
             case "network.partition" | "network.link":
-                delay = 3 * ((record.get("latency") or 0) + (record.get("jitter") or 0))
-                self._set(SWARM, fault, is_on=True, delay=delay)
+                # on a slow link, one of Raft's calls may hold up the next until it times out
+                is_slow = any(map(record.get, ("latency", "jitter", "bandwidth")))
+                self._set(SWARM, fault, is_on=True, delay=SEND_TIMEOUT if is_slow else 0)
                 if record.get("drop"):
                     self._dropping.add(fault)
             case "network.heal" if fault is not None:
@@ -177,6 +180,8 @@ class Disturbances:
                 self._set(node, "slow", is_on=delay > 0, delay=delay)
             case "process.late" if record.get("lateness"):
                 self._set(node, "late", is_on=True)  # for ever: a timer may be late by any time
+            case "disk.fault" if record.get("slower"):
+                self._set(node, "late", is_on=True)  # and so may a write that has begun
             case "disk.fault" if not record.get("corrupt"):
                 is_on = any(map(record.get, _DISK_FAULTS))
                 self._set(node, "disk", is_on=is_on, delay=2 * (record.get("slow") or 0))
@@ -195,8 +200,8 @@ class Disturbances:
             since, longest = (now, 0) if known is None else known[1:]
             self._faults[node, name] = _Fault(node, since, max(delay, longest))
         elif known is not None:
-            backoff = now - known.since if node == SWARM else 0
-            self._disturb(node, backoff + known.delay)
+            waits = (now - known.since, self._world.network_backlog()) if node == SWARM else ()
+            self._disturb(node, max((known.delay, *waits)))
             if name in self._dropping:
                 self._sessions.clear()  # one that has lost a message may never notice it
 

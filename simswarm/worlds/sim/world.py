@@ -311,6 +311,10 @@ class World(BaseWorld[Host]):
         self.observe("", "network.reset", targets=targets, half_open=half_open, count=count)
         return count
 
+    def network_backlog(self) -> Duration:
+        """Return the time for which faults, even past ones, still delay messages of the swarm."""
+        return self._shared.network.backlog()
+
     def drop_datagrams(self) -> None:
         """Lose all datagrams that are under way."""
         self._shared.network.drop_datagrams()

@@ -15,7 +15,7 @@ from simswarm.runner.results.run import Run
 from simswarm.swarm.agent import Agent
 from simswarm.swarm.agent.session import Reporter, Session
 from simswarm.swarm.agent.task import TaskManager
-from simswarm.swarm.base.effects import TimerKey, WriteMode
+from simswarm.swarm.base.effects import Channel, TimerKey, WriteMode
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.allocator.allocator import Allocator
@@ -26,6 +26,7 @@ from simswarm.swarm.manager.scheduler.scheduler import Scheduler
 from simswarm.swarm.model.objects import Service, TaskState
 from simswarm.swarm.node.enrolment import Enrolment
 from simswarm.swarm.raftmember.snapshots import Snapshotter
+from simswarm.worlds.sim.network.streams import Stream
 
 AVAILABILITY = "updates keep the promised availability"
 PACE = "updates keep their pace"
@@ -290,3 +291,13 @@ def test_a_session_that_has_lost_a_report_needs_not_be_prompt():
     drop = "{at: 1s, link: {drop: [UpdateTaskStatus]}, for: 500ms}"
     scaling = ("{at: 1s, scale: {web: 5}}", "{at: 3.5s, scale: {web: 9}}")
     assert violations(simswarm.run(swarm("", drop, *scaling)), PROMPTNESS) == ""
+
+
+def test_a_node_needs_not_be_prompt_while_tcp_repeats_a_frame_of_a_past_fault(monkeypatch):
+    def lost_repeatedly(stream: Stream) -> int:
+        return 4 * SECOND if stream.channel is Channel.CONTROL else 0
+
+    monkeypatch.setattr(Stream, "_delay", lost_repeatedly)
+    loss = "{at: 2s, link: {from: m1, to: w1, oneway: true, loss: 30%}, for: 300ms}"
+    scaling = ("{at: 2s, scale: {web: 4}}", "{at: 4s, scale: {web: 6}}")
+    assert violations(simswarm.run(swarm("", loss, *scaling, until=7)), PROMPTNESS) == ""

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from simswarm.swarm.base.effects import DATAGRAMS, Channel
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import Value
 from simswarm.worlds.sim.distributions import sampler
 from simswarm.worlds.sim.kernel import SimEnvironment
@@ -217,6 +217,13 @@ class Network:
                 if stream.source.name == source:
                     count += stream.reset(half_open=half_open)
         return count
+
+    def backlog(self) -> Duration:
+        """Return the time until the frames that are under way, except gossip's, have arrived or
+        are sent again."""
+        streams = (one for port in self._ports.values() for one in port.incoming.values())
+        ends = (max(one.tail, one.resent_at) for one in streams if _kind(one.channel) == "raft")
+        return max(0, max(ends, default=0) - self._env.now)
 
     def drop_datagrams(self) -> None:
         """Lose all datagrams that are under way; later ones travel in new flows."""

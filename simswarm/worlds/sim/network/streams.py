@@ -203,6 +203,8 @@ class Stream:
         """Frames that were sent but not yet read."""
         self.tail: Instant = 0
         """Arrival time of the last frame on the wire."""
+        self.resent_at: Instant = 0
+        """The time at which held frames are, or last were, sent again."""
         self.incarnation = source.connected_to(target, channel)
         """The process at the other end; frames for another one are answered with a reset."""
         self._source_incarnation = source.incarnation
@@ -427,6 +429,7 @@ class Stream:
             at = self.link.arp_answered
         else:
             at = syn_retransmission(self._held_since, now)
+        self.resent_at = at
         self._env.call_at(at, self._on_retransmission, self._held_since)
 
     def _is_opening(self) -> bool:
