@@ -78,6 +78,11 @@ class Quirk(Enum):
         "committed. If it then needs the demoted one's vote, there is never a leader again.",
         "etcd server/storage/wal/wal.go (Save), raft/node.go (MustSync)",
     )
+    REMOVED_MANAGER_IS_NEVER_TOLD = (
+        "A new manager that is demoted while it is away, and before it has got the log, stays down "
+        "for ever. It asks nobody for a vote, and its agent talks only to itself.",
+        "swarmkit manager/state/raft/raft.go (JoinAndStart), connectionbroker/broker.go (Select)",
+    )
     OUTDATED_TASK_IS_FORGOTTEN = (
         "The scheduler forgets a pending task that fits nowhere once its service has a newer spec.",
         "swarmkit manager/scheduler/scheduler.go (noSuitableNode)",

@@ -242,6 +242,16 @@ def test_operations_that_may_not_end_soon_are_not_awaited(command):
     [
         ("jobs ignore nodes", {}, (docker(f"{JOB} long", 1), "{at: 4s, drain: [m1, w1]}")),
         (
+            "removed manager is never told",
+            {"managers": 2, "cluster": "node: {boot: 0s}"},
+            (
+                "{at: 1s, link: {to: w1, drop: AppendEntries}, for: 4s}",
+                "{at: 1s, promote: w1}",
+                "{at: 3s, crash: w1, for: 5s}",
+                "{at: 4s, demote: w1}",
+            ),
+        ),
+        (
             "removed job keeps its tasks",
             {"cluster": "engine: '20.10'"},
             (docker(f"{JOB} long", 1), docker("service rm job")),

@@ -9,6 +9,7 @@ from __future__ import annotations
 from simswarm.runner.outcome.base import Observed
 from simswarm.runner.outcome.causes.followed_tasks import leaving_nodes
 from simswarm.runner.outcome.disturbances import SWARM
+from simswarm.runner.outcome.operations.machines import is_stranded
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.model.defaults import HEARTBEAT_PERIOD, UNKNOWN_GRACE_MULTIPLIER
@@ -59,7 +60,7 @@ class Calm:
         node = None if host is None else host.node
         if host is None or leader is None or not isinstance(node, Node) or node.is_stopping:
             return None
-        if node.node_id not in run.view.committed.nodes:
+        if node.node_id not in run.view.committed.nodes or is_stranded(run, node):
             return None
         try:
             for one, other in ((host, leader), (leader, host)):

@@ -127,6 +127,7 @@ class NodeStatesBecomeTrue(GoalCheck):
             return
         takes = UNKNOWN_GRACE_MULTIPLIER * (self._heartbeat + HEARTBEAT_EPSILON)
         term = self.view.truth.changes_since_up
+        yield from (Goal(id, Quirk.REMOVED_MANAGER_IS_NEVER_TOLD) for id in machines.stranded)
         for id, facts in self.view.committed.nodes.items():
             name, state = facts.node.name, facts.node.status.state
             expected = machines.expected_state(facts.node)

@@ -51,7 +51,7 @@ class JobsComplete(TaskCheck):
         if task.job_iteration is None:
             return
         key = (task.service_id, task.job_iteration)
-        if old is None and (self._leads_again or self._has_twin(task)):
+        if old is None and not is_deleted and (self._leads_again or self._has_twin(task)):
             self._doubled.add(key)
         is_settling = self.settling_since is not None
         if task.status.state > TaskState.COMPLETE and (is_settling or may_stay_ended(task)):

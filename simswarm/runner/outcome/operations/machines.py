@@ -54,10 +54,12 @@ class Machines:
         }
         """The members of the Raft group that can work, by name."""
         self._addresses = {run.world.hosts[name].config.address for name in self.managers}
+        self.stranded = [id for id, one in valid.items() if is_stranded(run, one.node)]
+        """The ids of removed managers that never hear of their removal."""
         self.working = {
             id: one
             for id, one in valid.items()
-            if self.knows_manager(one.node) and not is_leaving(one.node)
+            if self.knows_manager(one.node) and not is_leaving(one.node) and id not in self.stranded
         }
         """Those that must have a session, by node id."""
 
@@ -94,6 +96,23 @@ class Machines:
 def is_leaving(node: Node) -> bool:
     """True while a machine removes its tasks in order to leave the swarm."""
     return node.agent is not None and node.agent.is_leaving and node.lifecycle.idle is None
+
+
+def is_stranded(run: Observed, node: Node) -> bool:
+    """True if a machine runs a manager that was removed, and that nobody will tell so.
+
+    A removed manager is told when it asks a member for its vote. It never asks if its log ends
+    before the entry that added it. Its agent talks to no other manager.
+    """
+    truth = run.view.truth
+    if node.manager is None or not truth.group:
+        return False
+    consensus = node.manager.replica.consensus
+    raft = consensus.raw.raft
+    if raft.id in truth.group or raft.id in consensus.group.removed:
+        return False
+    asked = raft.voter_peers if raft.is_voter else ()
+    return not any(id in truth.group and truth.serves(truth.group[id]) for id in asked)
 
 
 def _running(run: Observed) -> Iterable[Machine]:
