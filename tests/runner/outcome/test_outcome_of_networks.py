@@ -218,3 +218,8 @@ def test_false_tombstones_are_excused_only_if_their_owner_has_left_the_network(m
     (message,), outcome = run(monkeypatch, SMALLER, LateLeave, TABLES)
     assert "the tables of m1 differ (missing: on front" in message
     assert outcome["quirks"] == []
+
+
+def test_a_removed_node_may_be_suspected_once_its_root_is_no_longer_trusted(monkeypatch):
+    events = ("{at: 1s, docker: node rm --force w1}", "{at: 2s, docker: swarm ca --rotate}")
+    assert run(monkeypatch, swarm(12, *events), SUSPICIONS)[0] == []

@@ -11,6 +11,7 @@ from simswarm.runner.outcome.base import Observed
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.node.networks import NodeNetworks
+from simswarm.swarm.pki.verify import verify_peer
 from simswarm.worlds.sim.distributions import U32, sampler
 from simswarm.worlds.sim.machine.diskfaults import NO_FAULT
 from simswarm.worlds.sim.network.faults import LinkFault, LinkKind
@@ -24,6 +25,7 @@ DISTURBANCES = (
     "disk.",
     "gossip.keys",
     "gossip.unreadable",
+    "net.refused",
 )
 """The kinds of records that `CalmTime` has to follow."""
 HARMLESS_DELAY: Duration = 50 * MILLISECOND
@@ -45,7 +47,7 @@ def share_keys(one: NodeNetworks, other: NodeNetworks) -> bool:
 class CalmTime:
     """The time for which links, processes and clocks have let one kind of message work.
 
-    Gossip also needs matching keys, and the control plane (`raft`) sound disks.
+    Gossip also needs matching keys and certificates, and the control plane (`raft`) sound disks.
     """
 
     def __init__(self, run: Observed, kind: LinkKind = "gossip") -> None:
@@ -72,6 +74,8 @@ class CalmTime:
         """Follow a record of any kind."""
         if not record.kind.startswith(DISTURBANCES) or record.kind == "process.boot":
             return
+        if record.kind == "net.refused" and self._is_disturbed:
+            return  # there may be many, and none ends a disturbance
         if record.kind == "process.late":
             self._late.discard(record.node)
             if record.get("lateness"):
@@ -102,13 +106,24 @@ class CalmTime:
             if condition.cut or condition.fault != LinkFault(latency=delay):
                 return True
         if self._kind == "gossip":
-            return self._keys_differ()
+            return self._keys_differ() or self._trust_differs()
         return any(host.disk.fault != NO_FAULT for host in world.hosts.values())
 
     def _keys_differ(self) -> bool:
         rings = [tables.gossip.keys for tables in all_tables(self._run).values()]
         used = {ring.primary for ring in rings if ring.installed}
         return any(ring.installed and not used.issubset(ring.installed) for ring in rings)
+
+    def _trust_differs(self) -> bool:
+        """True if a node refuses another's certificate, as that of a node that was removed before a
+        rotation of the root. Unlike Docker's gossip, simswarm's needs certificates."""
+        world = self._run.world
+        hosts = [world.hosts[name] for name in all_tables(self._run)]
+        peers = (
+            verify_peer(one.name, one.port.chain, other.port.trust, other.wall(world.now))
+            for one, other in permutations(hosts, 2)
+        )
+        return not all(peer.identity.node_id for peer in peers)
 
 
 def _is_good(link: LinkProfile) -> bool:
