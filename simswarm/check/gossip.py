@@ -26,6 +26,7 @@ from simswarm.swarm.gossip.keyring import NO_KEY, KeyTag
 from simswarm.swarm.gossip.memberlist import Alive, Dead, MemberMessage, MemberState, Suspect
 from simswarm.swarm.gossip.networkdb import (
     SWEEP_PERIOD,
+    Attachment,
     BulkSync,
     Change,
     Entry,
@@ -81,6 +82,8 @@ class _Followed:
     agent: GossipAgent
     members: dict[str, _View] = field(default_factory=dict)
     entries: dict[Key, Entry] = field(default_factory=dict)
+    networks: dict[str, Attachment] = field(default_factory=dict)
+    """Its own attachments when `entries` last changed. Each join makes a new object."""
     suspected: dict[str, _Suspected] = field(default_factory=dict)
     """Suspicions that this node raised itself, and that no other node has confirmed."""
     sent: Counter[Key] = field(default_factory=Counter)
@@ -227,14 +230,18 @@ class GossipMonitor:
         for place, entry in db.entries.items():
             if entry is not node.entries.get(place):
                 self._check_change(node, place, entry, events.get(place))
+        networks = dict(db.attachments.get(db.name, {}))
         for place, entry in node.entries.items():
             # Within one message an owner may die, which removes its entries, and come back.
             if entry.is_deleted and place not in db.entries and not received.parts:
-                is_needed = _is_active(db, entry.owner) and _is_attached(db, db.name, place.network)
+                # For a new address a node leaves a network and joins it again, in one step.
+                has_stayed = networks.get(place.network) is node.networks.get(place.network)
+                is_member = has_stayed and _is_attached(db, db.name, place.network)
+                is_needed = is_member and _is_active(db, entry.owner)
                 holds = not is_needed or entry.remaining <= SWEEP_PERIOD + SECOND
                 text = "{} removes the tombstone of {} {} s early"
                 self._require(TOMBSTONES, holds, text, node.name, place, entry.remaining // SECOND)
-        node.entries = dict(db.entries)
+        node.entries, node.networks = dict(db.entries), networks
 
     def _check_change(
         self, node: _Followed, place: Key, entry: Entry, event: TableEvent | None

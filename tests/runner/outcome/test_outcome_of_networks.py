@@ -223,3 +223,20 @@ def test_false_tombstones_are_excused_only_if_their_owner_has_left_the_network(m
 def test_a_removed_node_may_be_suspected_once_its_root_is_no_longer_trusted(monkeypatch):
     events = ("{at: 1s, docker: node rm --force w1}", "{at: 2s, docker: swarm ca --rotate}")
     assert run(monkeypatch, swarm(12, *events), SUSPICIONS)[0] == []
+
+
+@pytest.mark.slow
+def test_a_node_that_rejoins_a_network_in_one_step_may_drop_its_tombstones(monkeypatch):
+    monkeypatch.setattr(checks, "CHECKS", ())
+    other = """
+    other:
+      image: "web:1"
+      networks: [front]
+      deploy: {replicas: 2, placement: {constraints: [node.role == manager]}}
+  networks: {front"""
+    early = "events: [{at: 5s, scale: {other: 1}}, {at: 8s, docker: service update --force web}, "
+    scenario = QUIRKS["old balancer address"].replace("\n  networks: {front", other)
+    done = simswarm.run(scenario.replace("events: [", early))
+    changes = [one for one in done.trace if (one.kind, one.node) == ("overlay.network", "w1")]
+    assert changes[-2].t == changes[-1].t, "it has left and joined again"
+    assert [one.name for one in done.invariants if one.violations] == []
