@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from simswarm.experiments.hunt.search import Search, Totals
     from simswarm.experiments.hunt.swarm.target import Swarm
     from simswarm.experiments.hunt.target import Counterexample, Target
+    from simswarm.scenario.model import Scenario
 
 WHOLE_SWARM = "control-plane"
 """The shipped scenario in which planted bugs outside consensus are hunted."""
@@ -186,7 +187,6 @@ def _swarm(
     keep_quorum: bool,
     mutant: str = "",
 ) -> Swarm:
-    from simswarm.experiments.hunt.swarm.failures import run_scenario
     from simswarm.experiments.hunt.swarm.target import PROFILES, Swarm
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.loading.write import lock
@@ -198,15 +198,25 @@ def _swarm(
     _require_known("--profile", profile, PROFILES)
     warn_of_files(scenario.origin.file_warnings)
     window = _window(between)
-    scenario = scenario.model_copy(update={"x_outcome": "checked"})
-    if (failure := run_scenario(scenario).failure) is not None:
-        why = f"{failure.name}: {failure.message}"
-        raise InvalidUsage(
-            f"{file} fails without any fault drawn ({why}): run and shrink are for that"
-        )
+    if not scenario.x_services:
+        _require_expectations_to_hold(scenario, file)
     if mutant:
         scenario = scenario.model_copy(update={"x_mutant": mutant})
     return Swarm(lock(scenario), profile, keep_quorum, window)
+
+
+def _require_expectations_to_hold(scenario: Scenario, file: str) -> None:
+    """Refuse a scenario that misses an expectation by itself. Any other failure is a bug of the
+    swarm, which the hunt will find and shrink."""
+    from simswarm.experiments.hunt.swarm.failures import run_scenario
+
+    say(f"running {file} without faults first …")
+    failure = run_scenario(scenario.model_copy(update={"x_outcome": "checked"})).failure
+    if failure is not None and failure.kind == "expectation":
+        raise InvalidUsage(
+            f"{file} fails without any fault drawn ({failure.name}: {failure.message}); "
+            f"see it with: simswarm run {file} --set x-outcome=checked"
+        )
 
 
 def _require_known(flag: str, word: str, known: Any, where: str = "") -> None:
@@ -376,6 +386,11 @@ def _print_no_violation(search: Search) -> None:
     totals = search.totals
     put(f"held: {_done(totals)} in {totals.cpu_seconds:.1f} CPU-seconds")
     put(f"  not recoverable {totals.not_recoverable}, undecided {totals.unknown}")
+    if totals.not_recoverable:
+        put(
+            f"  recovery wasn't judged in {totals.not_recoverable:,} of {totals.runs:,} hunts: "
+            "a fault never ends, or no quorum is left"
+        )
     counts = sorted(totals.counters.items())
     seen = [f"{name} {count:,}" for name, count in counts if not name.startswith(QUIRK)]
     quirks = [
@@ -425,7 +440,7 @@ def _progress(search: Search) -> Iterator[Callable[[Totals], None]]:
         if search.budget is not None:
             left = min(left, search.budget - elapsed)
         tell(
-            f"{totals.runs:,} hunts, {rate:.0f}/s, {seconds:,.0f} simulated s/s, "
+            f"{totals.runs:,} hunts, {rate:.1f}/s, {seconds:,.0f} simulated s/s, "
             f"{len(totals.failed)} violations" + (f", {time_left(left)}" if rate else "")
         )
 

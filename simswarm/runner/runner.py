@@ -453,6 +453,8 @@ class ScenarioRunner:
             self.expectations.append(self._failure("deployed", refused))
         if stopped := self.simulation.actions.patches.failures:
             self.expectations.append(self._failure("patch", "; ".join(stopped)))
+        if self.simulation.outcome is not None:
+            self.expectations += self.simulation.outcome.open_questions(self.end)
         self._save_summary()
         return Run(
             self.scenario,
@@ -540,8 +542,6 @@ class ScenarioRunner:
             name = f"event '{event.id}'" if event.id is not None else f"the {event.verb} event"
             found.append(f"line {event.line}: {name} never fired")
         found += self.simulation.actions.active_faults()
-        if (outcome := self.simulation.outcome) is not None and outcome.unsettled:
-            found.append(f"the outcome wasn't judged: {outcome.unsettled}")
         return found + shortage_notes(self.simulation.view, self.world.trace)
 
     def _on_deployed(self, done: Done) -> None:

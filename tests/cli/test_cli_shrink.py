@@ -136,6 +136,15 @@ def test_a_file_that_fails_by_itself_is_none_to_hunt_in(capsys):
     assert "fails without any fault drawn (it grows" in capsys.readouterr().err
 
 
+@pytest.mark.slow
+def test_a_bug_that_needs_no_fault_is_a_finding_of_the_hunt(capsys):
+    words = ["hunt", "late.yaml", "--set", "events.off.at=100s", "-j", "1", "--format", "json"]
+    words += ["--set", "x-mutant=O73", "--seeds", "1", "--profile", "calm", "--shrink-for", "0s"]
+    assert run(words) == 1
+    assert json.loads(capsys.readouterr().out)["verdict"] == "violated"
+
+
+@pytest.mark.slow
 def test_a_whole_swarm_without_faults_holds(capsys):
     words = ["hunt", "late.yaml", "--set", "events.off.at=100s", "-j", "1", "--format", "json"]
     assert run([*words, "--seeds", "3", "--profile", "calm", "-q"]) == 0

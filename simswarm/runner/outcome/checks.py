@@ -1,7 +1,7 @@
 """Runs all checks by outcome: passes a run's events to them, and lets the swarm settle at the end.
 
 The settling phase ends as soon as no check misses anything. It is left out if a fault never ends or
-no quorum is left, and the result then says so.
+no quorum is left, and the run is then undecided.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from typing import get_args
 from simswarm.check.invariant import Announce, notify, stop
 from simswarm.runner.client import Exchange
 from simswarm.runner.event_executor import EventExecutor
+from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.outcome.answers.control import AnswersAreTrue
 from simswarm.runner.outcome.answers.logs import LogsAreComplete
 from simswarm.runner.outcome.base import SETTLING_LIMIT, Observed, OutcomeCheck
@@ -104,6 +105,9 @@ CHECKS: tuple[type[OutcomeCheck], ...] = (
 )
 _REPEATED = {kind.__name__ for kind in (*get_args(RaftMessage), Heartbeat, UpdateTaskStatus)}
 """The kinds of messages that are sent again if no answer comes."""
+OUTCOME = "outcome"
+"""The name and kind of the result which says that a run's end wasn't judged."""
+_VIOLATED = "an invariant was violated"
 
 
 class OutcomeChecks:
@@ -127,6 +131,13 @@ class OutcomeChecks:
     def excused(self) -> list[str]:
         """The names of the quirks that a check had to allow for."""
         return sorted({quirk.label for check in self.checks for quirk in check.excused})
+
+    def open_questions(self, now: Instant) -> list[ExpectationResult]:
+        """Return an undecided result if the end wasn't judged, unless the run has failed anyway."""
+        if self.unsettled in ("", _VIOLATED):
+            return []
+        message = f"the end wasn't judged: {self.unsettled}"
+        return [ExpectationResult(OUTCOME, OUTCOME, "undecided", now, None, None, message, 0)]
 
     def on_record(self, record: TraceRecord) -> None:
         """Pass a trace record to the checks that follow its kind."""
@@ -175,7 +186,7 @@ class OutcomeChecks:
         """Say why the swarm needn't achieve anything; empty if it must."""
         view = self._run.view
         if any(invariant.violations for invariant in self._run.monitor.invariants):
-            return "an invariant was violated"
+            return _VIOLATED
         if faults := [*self._actions.faults_in_force(), *self._actions.wrong_timing()]:
             return faults[0]
         if lost := _lost_for_good(self._run.scenario):

@@ -14,6 +14,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from difflib import get_close_matches
 from pathlib import Path as FilePath
 from typing import Any
 
@@ -390,7 +391,8 @@ class _Loader:
 
     def _mark_origins(self, scenario: Scenario, stacks: StackReader) -> None:
         file = self._document.file
-        has_no_effect = stacks.uses_networks and not (scenario.traffic or scenario.applications)
+        has_requests = scenario.traffic or scenario.applications or scenario.x_outcome
+        has_no_effect = stacks.uses_networks and not has_requests
         warnings = (*([NO_EFFECT] if has_no_effect else []), *stacks.remarks)
         document = None if scenario.hunt is None else self._document
         scenario._origin = Origin(file, 1, warnings, document=document)
@@ -485,7 +487,9 @@ def _without_notes(data: dict[str, Any]) -> dict[str, Any]:
 
 
 def _is_note(key: str) -> bool:
-    return key.startswith("x-") and key not in _KNOWN_EXTENSIONS
+    # as a note, a misspelt x-outcome would let a run pass without its checks
+    is_misspelt = bool(get_close_matches(key, ("x-outcome",), cutoff=0.88))
+    return key.startswith("x-") and key not in _KNOWN_EXTENSIONS and not is_misspelt
 
 
 def _items_without_notes(value: Any) -> Any:

@@ -5,8 +5,11 @@ from __future__ import annotations
 import pytest
 
 import simswarm
+from simswarm.experiments.hunt.raft.run import NOT_RECOVERABLE
+from simswarm.experiments.hunt.swarm.failures import outcome_of
 from simswarm.runner.outcome import checks
 from simswarm.runner.outcome.base import OutcomeCheck
+from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import SECOND
 
 SCENARIO = """\
@@ -66,7 +69,14 @@ def test_the_swarm_settles_only_after_its_last_fault():
 def test_the_result_says_why_an_end_was_not_judged(fault, reason):
     run = simswarm.run(SCENARIO % f"{{at: 1s, {fault}}}")
     assert run.result["outcome"]["not_judged"] == reason
-    assert f"the outcome wasn't judged: {reason}" in run.result["warnings"]
+    assert run.verdict == "undecided"
+    assert run.expectations[-1].message == f"the end wasn't judged: {reason}"
+    assert outcome_of(run).to_hunt_outcome().verdict == NOT_RECOVERABLE
+
+
+def test_a_misspelt_key_is_refused_and_not_taken_for_a_note():
+    with pytest.raises(ScenarioError, match="x-outcome"):
+        simswarm.run(SCENARIO.replace("x-outcome", "x-outcom") % "")
 
 
 def test_a_check_that_breaks_leaves_the_run_undecided(monkeypatch):

@@ -19,6 +19,7 @@ from simswarm.experiments.hunt.mutants import planted
 from simswarm.experiments.hunt.raft.run import HELD, NOT_RECOVERABLE, UNKNOWN, VIOLATED, Outcome
 from simswarm.experiments.hunt.swarm.states import reached
 from simswarm.runner.bootstrap import FormationFailed
+from simswarm.runner.outcome.checks import OUTCOME
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import play
 from simswarm.scenario.model import Scenario
@@ -90,9 +91,9 @@ class RunOutcome:
         counters = dict.fromkeys(reached(self.run.trace), 1)
         counters |= {QUIRK + name: 1 for name in ending.get("quirks", ())}
         if failure is None and self.verdict != "pass":
-            outcome = replace(outcome, verdict=UNKNOWN)
-        elif failure is None and ending.get("not_judged"):
-            outcome = replace(outcome, verdict=NOT_RECOVERABLE)
+            undecided = {one.kind for one in self.run.expectations if one.verdict == "undecided"}
+            is_known = undecided == {OUTCOME} and all(one.holds for one in self.run.invariants)
+            outcome = replace(outcome, verdict=NOT_RECOVERABLE if is_known else UNKNOWN)
         return replace(outcome, counters=counters)
 
 
