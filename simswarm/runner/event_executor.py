@@ -84,7 +84,7 @@ class EventExecutor:
         """Network faults that have not been undone, and the events that caused them."""
         self._cluster = scenario.cluster
         self._scenario = scenario
-        self._machine_faults = MachineFaults(world, scenario.cluster.machines)
+        self.machine_faults = MachineFaults(world, scenario.cluster.machines)
         self.boots = Boots(world, scenario.cluster, self._start_node)
         self.resolved: dict[int, dict[str, tuple[str, ...]]] = {}
         """The nodes of random targets: event number → field → nodes; for the locked scenario."""
@@ -392,7 +392,7 @@ class EventExecutor:
             remarks.append(f"{names} keeps no log: nothing is corrupted there")
             idle = not managers and action.model_fields_set == {"target", "corrupt"}
         self._record(event, nodes, "", remarks, idle=idle)
-        fault = self._machine_faults.begin(nodes, action)
+        fault = self.machine_faults.begin(nodes, action)
         for name in managers:
             if share is not None and not self._world.damage_disk(name, share, LOG_FOLDERS):
                 self._warn(event, f"the log of {name} holds too little to be corrupted")
@@ -400,10 +400,10 @@ class EventExecutor:
 
     def _end_fault(self, event: Event, fault: int) -> None:
         """End a fault. A node that had stopped because of its disk boots again."""
-        nodes = self._machine_faults.end(fault)
+        nodes = self.machine_faults.end(fault)
         if isinstance(event.action, actions.DiskFault):
             for name in nodes:
-                if name in self._view.truth.halted and self._machine_faults.has_healthy_disk(name):
+                if name in self._view.truth.halted and self.machine_faults.has_healthy_disk(name):
                     self._boot(event, name)
 
     # ── network ──────────────────────────────────────────────────────────────────────────────
@@ -511,11 +511,7 @@ class EventExecutor:
         for event in self._faults.values():
             whose = f"event '{event.id}'" if event.id else f"the {event.verb} event"
             active.append(f"network faults of {whose} are still in force at the end")
-        return [*active, *self._machine_faults.active_faults()]
-
-    def wrong_timing(self) -> list[str]:
-        """Describe the active faults of clocks and speeds."""
-        return self._machine_faults.wrong_timing()
+        return [*active, *self.machine_faults.active_faults()]
 
     # ── images and containers ────────────────────────────────────────────────────────────────
 

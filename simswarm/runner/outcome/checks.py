@@ -176,7 +176,7 @@ class OutcomeChecks:
         view = self._run.view
         if any(invariant.violations for invariant in self._run.monitor.invariants):
             return "an invariant was violated"
-        if faults := [*self._actions.faults_in_force(), *self._actions.wrong_timing()]:
+        if faults := self._actions.faults_in_force() or self._actions.machine_faults.wrong_timing():
             return faults[0]
         if lost := _lost_for_good(self._run.scenario):
             return f"a link has dropped {lost[0]}, which nobody sends again"
