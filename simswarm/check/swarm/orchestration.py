@@ -299,7 +299,7 @@ class _Surplus(NamedTuple):
 
 
 class HistoryLimitIsRespected(HistoryInvariant):
-    """When a slot gets a new task, its ended tasks beyond the history limit are deleted.
+    """A slot's ended tasks beyond the history limit are deleted when it gets a new task.
 
     Only the leader that has created the task knows that the slot is due. Until the next task is
     created, a slot keeps what an earlier leader or a higher limit has left, and what ends later.
