@@ -124,7 +124,10 @@ def _head(before: Measurement, after: Measurement, pairs: Sequence[Pair]) -> lis
         f"- *After* is {_described(after)}.",
         "",
         *_table(["found, of", "before", "after"], shares),
-        "The intervals are exact ones for 95 %. The aim for the first row is 80 %.",
+        "The intervals are exact ones for 95 %. The aim for the first row is 80 %. That row "
+        "flatters the hunt in two ways: every change that is found counts as one that a user would "
+        "see, and a change that has no effect in these hunts is left out, even if it is a bug. "
+        "The last row counts all of those as missed, also the harmless ones.",
         "",
     ]
 
@@ -185,9 +188,10 @@ def _unseen(pairs: Sequence[Pair], known: Sequence[Kind]) -> list[str]:
     lines = [
         "## The unseen changes",
         "",
-        "These are the ones that remain after. Their kinds are our own judgement, which the shares "
+        "These are unseen at the later commit. Their kinds are our own judgement, which the shares "
         f"above don't use. Of the {len(missed)} that alter what a user would see, we take "
-        f"{len(harmless.intersection(missed))} for harmless: the other run is correct, too.",
+        f"{len(harmless.intersection(missed))} for harmless. *Harmless* means that the changed "
+        "swarm is as correct as the original.",
         "",
     ]
     for kind in sorted(known, key=lambda kind: -len(kind.changes)):
