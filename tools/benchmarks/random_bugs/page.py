@@ -127,7 +127,7 @@ def _head(before: Measurement, after: Measurement, pairs: Sequence[Pair]) -> lis
         "The intervals are exact ones for 95 %. The aim for the first row is 80 %. That row "
         "flatters the hunt in two ways: every change that is found counts as one that a user would "
         "see, and a change that has no effect in these hunts is left out, even if it is a bug. "
-        "The last row counts all of those as missed, also the harmless ones.",
+        "The last row counts every change that isn't found as missed, harmless or not.",
         "",
     ]
 
