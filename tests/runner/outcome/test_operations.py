@@ -59,6 +59,13 @@ def violations(of: Run) -> dict[str, str]:
 BUGS = [
     (
         "nodes become ready or down",
+        "w1 is up, but takes no part in the swarm",
+        "node.swarm_lifecycle.SwarmLifecycle._resume",
+        {"cluster": "node: {boot: 0s}"},
+        ("{at: 3s, crash: w1, for: 1s}",),
+    ),
+    (
+        "nodes become ready or down",
         "w1 is ready instead of down",
         "manager.dispatcher.dispatcher.Dispatcher._on_expiry",
         {},

@@ -106,7 +106,7 @@ def _parser() -> argparse.ArgumentParser:
     hunt.add_argument("--commit", default="HEAD", help="the code and the hunts to measure")
     hunt.add_argument("--drawn-from", default=DRAWN_FROM, help="the commit that gives the sample")
     hunt.add_argument("--sample", choices=SAMPLES, default=SAMPLES[0])
-    hunt.add_argument("--size", type=int, default=150, help="the number of changes")
+    hunt.add_argument("--size", type=int, default=152, help="the number of changes")
     hunt.add_argument("--budget", type=float, default=30.0, help="CPU seconds for each change")
     hunt.add_argument("-j", "--jobs", type=int, default=1, help="processes")
     listed.add_argument("--verdict", choices=get_args(Verdict))

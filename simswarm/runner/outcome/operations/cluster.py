@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from simswarm.runner.client import RESPONSE_TIMEOUT
 from simswarm.runner.outcome.base import Observed
+from simswarm.runner.outcome.causes.followed_tasks import leaving_nodes
 from simswarm.runner.outcome.operations.goals import Goal, GoalCheck, State, Verdict, unless
 from simswarm.runner.outcome.operations.machines import Machines
 from simswarm.runner.outcome.quirks import Quirk
@@ -17,6 +18,7 @@ from simswarm.swarm.model.defaults import (
     UNKNOWN_GRACE_MULTIPLIER,
 )
 from simswarm.swarm.model.objects import Cluster
+from simswarm.swarm.node import Node
 from simswarm.swarm.raft import Raft
 from simswarm.swarm.raft.quorum import VoteResult, tally
 from simswarm.swarm.store import Change, Store
@@ -25,6 +27,7 @@ from simswarm.swarm.store.tables import KINDS
 ELECTIONS = 3
 """The number of election timeouts after which there is a leader, even if votes are split."""
 NO_QUORUM = "the managers have no quorum"
+_OUT_OF_THE_SWARM = ("node.left", "node.failed", "node.locked", "node.certificate")
 _UNLIMITED = ("swarm leave", "swarm init", "service logs", "events")
 """Commands that wait for containers, for other nodes, or for the user."""
 
@@ -110,11 +113,33 @@ class NodeStatesBecomeTrue(GoalCheck):
     """A node that works becomes ready and has a session; one that is off or has left goes down."""
 
     rule = "nodes become ready or down"
+    record_kinds = ("agent.session", "event", "process.crash", *_OUT_OF_THE_SWARM)
 
     def __init__(self, run: Observed) -> None:
         super().__init__(run)
         self._heartbeat: Duration = 0
         """The longest period that the swarm has had."""
+        self._members: dict[str, str] = {}
+        """Machine → its node id, from its first session until it has a reason to be out."""
+        self._told_to_leave: set[str] = set()
+
+    def on_record(self, record: TraceRecord) -> None:
+        if record.kind == "event":
+            self._told_to_leave.update(leaving_nodes(record, self.view.nodes))
+        elif record.kind in _OUT_OF_THE_SWARM or record.get("lose") == "disk":
+            self._members.pop(record.node, None)
+        elif record.get("to") == "open":
+            node = self.run.world.hosts[record.node].node
+            if isinstance(node, Node):
+                self._members[record.node] = node.node_id
+
+    def _comebacks(self, machines: Machines) -> Iterator[Goal]:
+        """Yield a goal for each member whose machine is up: it must still be in the swarm."""
+        for name, id in self._members.items():
+            is_up = self.run.world.hosts[name].node is not None and self.view.truth.is_up(name)
+            if is_up and id in self.view.committed.nodes and name not in self._told_to_leave:
+                missing = f"{name} is up, but takes no part in the swarm and doesn't say why"
+                yield Goal((name, id), unless(id in machines.running, missing))
 
     def on_committed(self, changes: Sequence[Change]) -> None:
         for change in changes:
@@ -127,6 +152,7 @@ class NodeStatesBecomeTrue(GoalCheck):
             return
         takes = UNKNOWN_GRACE_MULTIPLIER * (self._heartbeat + HEARTBEAT_EPSILON)
         term = self.view.truth.changes_since_up
+        yield from self._comebacks(machines)
         yield from (Goal(id, Quirk.REMOVED_MANAGER_IS_NEVER_TOLD) for id in machines.stranded)
         for id, facts in self.view.committed.nodes.items():
             name, state = facts.node.name, facts.node.status.state
