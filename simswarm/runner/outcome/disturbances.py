@@ -12,7 +12,7 @@ Not here: the much longer time in which a fault may explain an incident (`causes
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
 from simswarm.check.swarm.deadlines import NEVER
@@ -36,6 +36,7 @@ SWARM = ""
 _HEARTBEAT, _OPEN, _FORWARDED, _REPLY = _TAGS = codec.tags(
     Heartbeat, OpenSession, ToLeader, HeartbeatReply
 )
+_LEAVING_COMMANDS = ("swarm leave", "--force-new-cluster")
 _DISK_FAULTS = ("slow", "full", "error", "failing")
 
 
@@ -214,3 +215,12 @@ def _is_fast(cluster: Cluster) -> bool:
     """Return True if messages and writes take milliseconds, and all clocks are right."""
     is_exact = not any(one.skew or one.drift_ppm or one.service_time for one in cluster.machines)
     return is_exact and cluster.topology is None and network_profile(cluster) in (lan(), perfect())
+
+
+def leaving_nodes(record: TraceRecord, everyone: Sequence[str]) -> Sequence[str]:
+    """Return the nodes that an `event` record may tell to give up their swarm and containers."""
+    action, text = record.get("action"), record.get("text") or ""
+    is_command = action == "docker" and any(words in text for words in _LEAVING_COMMANDS)
+    if action in ("leave", "call") or is_command:
+        return record.get("targets") or everyone
+    return ()

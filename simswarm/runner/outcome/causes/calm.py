@@ -7,8 +7,7 @@ deadlines pass. Sessions may end in that time, and nodes be marked down.
 from __future__ import annotations
 
 from simswarm.runner.outcome.base import Observed
-from simswarm.runner.outcome.causes.followed_tasks import leaving_nodes
-from simswarm.runner.outcome.disturbances import SWARM
+from simswarm.runner.outcome.disturbances import SWARM, leaving_nodes
 from simswarm.runner.outcome.operations.machines import is_stranded
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord

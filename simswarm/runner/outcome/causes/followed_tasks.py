@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from simswarm.runner.outcome.base import Observed, OutcomeCheck
+from simswarm.runner.outcome.disturbances import leaving_nodes
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
 from simswarm.swarm.base.values import replace
@@ -18,8 +19,6 @@ from simswarm.swarm.model.defaults import STOP_GRACE
 from simswarm.swarm.model.objects import Config, Secret, SecretOrConfig, Task, TaskState
 from simswarm.swarm.store import Change, Deleted
 from simswarm.worlds.sim.machine.containers import Container
-
-_LEAVING_COMMANDS = ("swarm leave", "--force-new-cluster")
 
 
 @dataclass(slots=True, eq=False)
@@ -56,15 +55,6 @@ class FollowedTask:
     def __str__(self) -> str:
         place = f".{self.task.slot}" if self.task.slot else ""
         return f"task {self.task.service_name}{place} ({self.task.id[:12]}) on {self.node}"
-
-
-def leaving_nodes(record: TraceRecord, everyone: Sequence[str]) -> Sequence[str]:
-    """Return the nodes that an `event` record may tell to give up their swarm and containers."""
-    action, text = record.get("action"), record.get("text") or ""
-    is_command = action == "docker" and any(words in text for words in _LEAVING_COMMANDS)
-    if action in ("leave", "call") or is_command:
-        return record.get("targets") or everyone
-    return ()
 
 
 class TaskCheck(OutcomeCheck):

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from simswarm.runner.client import RESPONSE_TIMEOUT
 from simswarm.runner.outcome.base import Observed
-from simswarm.runner.outcome.causes.followed_tasks import leaving_nodes
+from simswarm.runner.outcome.disturbances import leaving_nodes
 from simswarm.runner.outcome.operations.goals import Goal, GoalCheck, State, Verdict, unless
 from simswarm.runner.outcome.operations.machines import Machines
 from simswarm.runner.outcome.quirks import Quirk
