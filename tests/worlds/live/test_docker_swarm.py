@@ -261,7 +261,7 @@ def test_every_expectation_and_variable_was_considered():
     assert set(variables.NODE) - set(limits.UNOBSERVED_VARIABLES) == {
         *("role", "status", "availability", "tasks", "up", "leader")
     }
-    assert set(variables.RAFT) == {
+    assert set(variables.RAFT) - {"snapshots"} == {
         *("leader", "term", "members", "members_reachable"),
         *("leaders_in_same_term", "leader_changes"),
     }
@@ -294,6 +294,7 @@ expect:
         ("events: [{at: 1s, docker: swarm ca --rotate}]", ["E401"]),
         ("events: [{at: 1s, docker: service create --name events volume:1}]", []),
         ("events: [{when: nodes.w1.gossip_members < 6, note: split}]", ["E401"]),
+        ("events: [{when: raft.snapshots > 0, note: made}]", ["E401"]),
         ("events: [{at: 1s, crash: {target: w1, containers: run}}]", ["W401"]),
         ("events: [{at: 1s, crash: {target: w1, containers: stop}}]", []),
         ("cluster: {raft: {tick: 200ms}}", ["E402"]),

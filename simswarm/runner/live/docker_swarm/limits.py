@@ -29,10 +29,11 @@ UNOBSERVED_VARIABLES = (
     "gossip_deaths",
     "resolves",
 )
-"""Those of `nodes.NAME`. All other variables are observed."""
+"""Those of `nodes.NAME`. All others but `raft.snapshots` are observed."""
 NOT_OBSERVABLE = "not observable in Docker's swarm"
 FIXED_RAFT_SETTINGS = ("tick", "election_tick", "heartbeat_tick", "check_quorum", "pre_vote")
 _VARIABLE = re.compile(rf"\b({'|'.join(UNOBSERVED_VARIABLES)})\b")
+_SNAPSHOTS = re.compile(r"""\braft\s*(\.|\[\s*['"])snapshots\b""")
 _UNTRANSLATED = re.compile(
     r"(?:docker +)?(?:(?:-H|--host)[ =]*\S+ +)?(?:system +)?(events|volume|swarm +ca)\b"
     r"|.* (--external-ca|--data-path-port)\b"
@@ -56,6 +57,8 @@ def unobserved_part(check: expect.Check) -> str:
 
 def _unobserved_variable(condition: Condition) -> str:
     # The text, because a condition may compute the path of a variable.
+    if _SNAPSHOTS.search(condition.source):
+        return "the managers' snapshots"
     found = _VARIABLE.search(condition.source)
     return "" if found is None else f"the nodes' gossip ({found[1]})"
 
