@@ -72,3 +72,5 @@ events:
   - {at: 36s, docker: {command: service rm flaky, retry: 1s}}
   - {at: 38s, docker: {command: node demote m3, retry: 1s}}
 until: 48s
+expect:
+  - raft: {committed_lost: 0}  # the checks by outcome judge everything else
