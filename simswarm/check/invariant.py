@@ -46,6 +46,8 @@ class Invariant:
         self.suppressed = 0
         self.stopped = ""
         """The reason why this checker was stopped; empty while it works."""
+        self.has_raised = False
+        """True if its own exception stopped it, which is a bug of simswarm."""
         self.muted = False
         """True while violations are expected: after `--force-new-cluster` the group goes back to
         the state that one member knows."""
@@ -95,6 +97,7 @@ def stop(invariants: Sequence[Invariant], error: Exception) -> None:
     """Mark invariants whose checker has failed: from now on it is unknown whether they hold."""
     for invariant in invariants:
         invariant.stopped = f"{type(error).__name__}: {error}"
+        invariant.has_raised = True
 
 
 Announce = Callable[[Invariant, Violation], None]

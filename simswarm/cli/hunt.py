@@ -129,6 +129,7 @@ def hunt(
     for_files |= {"--between": between, "--no-quorum": not keep_quorum}
     if file is None and _needs_whole_swarm(mutant):
         file = WHOLE_SWARM
+    can_recover = True
     if file is None:
         for flag, value in for_files.items():
             if value:
@@ -138,7 +139,7 @@ def hunt(
         if mutant and not _needs_whole_swarm(mutant):
             raise InvalidUsage(f"--mutant {mutant} is for managers alone: leave FILE out")
         given = overrides(set, env, env_file)
-        swarm = _swarm(file, profile, given, between, keep_quorum, mutant.upper())
+        swarm, can_recover = _swarm(file, profile, given, between, keep_quorum, mutant.upper())
         target = replace(swarm, shrink_seconds=duration_option(shrink_for, "--shrink-for") / 1e9)
     limit = _budget(budget)
     first, last = _range(seeds, endless=limit is not None)
@@ -153,7 +154,7 @@ def hunt(
             if fresh:
                 journal.delete()
             journal.require_started_here(root)
-        search = Search(target, first, last, limit, keep_going, root, fresh)
+        search = Search(target, first, last, limit, keep_going, root, fresh, can_recover)
         _search(search, executor, scheduler, workers, root)
 
 
@@ -186,7 +187,8 @@ def _swarm(
     between: str | None,
     keep_quorum: bool,
     mutant: str = "",
-) -> Swarm:
+) -> tuple[Swarm, bool]:
+    """Return a file's target, and whether its swarm can recover from the file's own events."""
     from simswarm.experiments.hunt.swarm.target import PROFILES, Swarm
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.loading.write import lock
@@ -198,25 +200,27 @@ def _swarm(
     _require_known("--profile", profile, PROFILES)
     warn_of_files(scenario.origin.file_warnings)
     window = _window(between)
-    if not scenario.x_services:
-        _require_expectations_to_hold(scenario, file)
+    can_recover = True if scenario.x_services else _run_without_faults(scenario, file)
     if mutant:
         scenario = scenario.model_copy(update={"x_mutant": mutant})
-    return Swarm(lock(scenario), profile, keep_quorum, window)
+    return Swarm(lock(scenario), profile, keep_quorum, window), can_recover
 
 
-def _require_expectations_to_hold(scenario: Scenario, file: str) -> None:
-    """Refuse a scenario that misses an expectation by itself. Any other failure is a bug of the
-    swarm, which the hunt will find and shrink."""
+def _run_without_faults(scenario: Scenario, file: str) -> bool:
+    """Return True if a scenario's swarm can recover. Refuse one that misses an expectation by
+    itself; any other failure is a bug of the swarm, which the hunt will find and shrink."""
+    from simswarm.experiments.hunt.raft.run import NOT_RECOVERABLE
     from simswarm.experiments.hunt.swarm.failures import run_scenario
 
     say(f"running {file} without faults first …")
-    failure = run_scenario(scenario.model_copy(update={"x_outcome": "checked"})).failure
+    outcome = run_scenario(scenario.model_copy(update={"x_outcome": "checked"}))
+    failure = outcome.failure
     if failure is not None and failure.kind == "expectation":
         raise InvalidUsage(
             f"{file} fails without any fault drawn ({failure.name}: {failure.message}); "
             f"see it with: simswarm run {file} --set x-outcome=checked"
         )
+    return outcome.to_hunt_outcome().verdict != NOT_RECOVERABLE
 
 
 def _require_known(flag: str, word: str, known: Any, where: str = "") -> None:
@@ -369,7 +373,7 @@ def _report(search: Search, found: list[tuple[Counterexample, Path]]) -> NoRetur
         if rows:
             put_json(_json(search) | {"verdict": "violated"} | rows[0] | {"found": rows})
         else:
-            put_json(_json(search) | {"verdict": "held" if search.totals.runs else "undecided"})
+            put_json(_json(search) | {"verdict": _verdict(search)})
     else:
         for counterexample, path in found:
             print_story(counterexample, path)
@@ -377,14 +381,18 @@ def _report(search: Search, found: list[tuple[Counterexample, Path]]) -> NoRetur
             _print_no_violation(search)
     if found:
         raise typer.Exit(FAILED)
-    raise typer.Exit(OK if search.totals.runs else UNDECIDED)
+    raise typer.Exit(OK if search.is_decided else UNDECIDED)
+
+
+def _verdict(search: Search) -> str:
+    return "held" if search.is_decided else "undecided"
 
 
 def _print_no_violation(search: Search) -> None:
     from simswarm.experiments.hunt.swarm.failures import QUIRK
 
     totals = search.totals
-    put(f"held: {_done(totals)} in {totals.cpu_seconds:.1f} CPU-seconds")
+    put(f"{_verdict(search)}: {_done(totals)} in {totals.cpu_seconds:.1f} CPU-seconds")
     put(f"  not recoverable {totals.not_recoverable}, undecided {totals.unknown}")
     if totals.not_recoverable:
         put(

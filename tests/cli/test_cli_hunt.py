@@ -16,6 +16,7 @@ from simswarm.cli.app import run
 from simswarm.experiments.hunt.mutants import MUTANTS, SWARM_MUTANTS
 from simswarm.experiments.hunt.search import Chunk, Search, run_chunk
 from simswarm.experiments.hunt.target import Managers
+from simswarm.runner.outcome.operations.cluster import NO_QUORUM, ManagersCatchUp
 
 
 @pytest.fixture(autouse=True)
@@ -33,6 +34,38 @@ def test_a_hunt_of_the_right_code_holds(capsys):
     code, said = answer(capsys, "--profile", "calm", "--seeds", "3..5", "-j", "1")
     assert code == 0
     assert (said["verdict"], said["runs"], said["next_seed"]) == ("held", 3, 6)
+
+
+SMALL = "simswarm: 1\ncluster: {managers: 1, workers: 1}\nuntil: 5s\nexpect: [{at_end: 'true'}]\n"
+
+
+def hunt_here(capsys, monkeypatch, text: str) -> tuple[int, dict]:
+    """Hunt one seed of a scenario in this process, so that patches apply."""
+    monkeypatch.setattr(Search, "run", lambda search, *_: run_seeds(search, 1))
+    Path("small.yaml").write_text(text)
+    return answer(capsys, "small.yaml", "--profile", "calm", "--seeds", "1", "--shrink-for", "1ms")
+
+
+def run_seeds(search: Search, count: int) -> None:
+    chunk = Chunk(search.target, search.first, count)
+    search.done.add(chunk, run_chunk(chunk))
+
+
+def test_a_search_that_judged_no_end_is_undecided(capsys, monkeypatch):
+    monkeypatch.setattr(ManagersCatchUp, "obstacle", lambda _: NO_QUORUM)
+    code, said = hunt_here(capsys, monkeypatch, SMALL + "x-services: drawn\n")
+    assert (code, said["verdict"], said["not_recoverable"]) == (3, "undecided", 1)
+
+
+def test_a_file_that_ends_without_a_quorum_is_judged_by_its_expectations(capsys, monkeypatch):
+    code, said = hunt_here(capsys, monkeypatch, SMALL + "events: [{at: 1s, crash: m1}]\n")
+    assert (code, said["verdict"], said["not_recoverable"]) == (0, "held", 1)
+
+
+def test_an_exception_in_a_check_fails_the_search(capsys, monkeypatch):
+    monkeypatch.setattr(ManagersCatchUp, "missing", lambda _: 1 / 0)
+    code, said = hunt_here(capsys, monkeypatch, SMALL)
+    assert (code, said["invariant"]) == (1, f"simswarm can check that {ManagersCatchUp.rule}")
 
 
 def test_a_planted_bug_is_found_written_down_and_played_again(capsys, tmp_path):
@@ -183,8 +216,7 @@ def test_a_hunt_that_was_stopped_goes_on_with_the_same_command(capsys, tmp_path)
 
 def stopped_after(seeds: int):
     def run(self, workers, count, on_totals=None):
-        order = Chunk(self.target, self.first, seeds)
-        self.done.add(order, run_chunk(order))
+        run_seeds(self, seeds)
         raise KeyboardInterrupt
 
     return run

@@ -237,13 +237,21 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
     rule = "unavailable nodes lose their tasks"
     watched_kinds = (Node,)
 
+    def __init__(self, history: CommittedHistory) -> None:
+        super().__init__(history)
+        self._present: dict[str, set[str]] = {}
+        """Node id → its tasks at its last change. Only a change enforces constraints, and a task
+        that comes later is placed by those of its own spec, which may be outdated."""
+
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         """Schedule a check for each node that has changed."""
         deadlines = self._history.deadlines
         for change in self._history.other_changes:
             if not isinstance(change, Created) and isinstance(change.object, Node):
-                deadlines.cancel(self, change.object.id)
-                deadlines.expect(self, change.object.id, TIME_LIMIT)
+                id = change.object.id
+                self._present[id] = {task.id for task in self._history.tasks_on(id)}
+                deadlines.cancel(self, id)
+                deadlines.expect(self, id, TIME_LIMIT)
             if isinstance(change, Deleted) and isinstance(change.object, Node):
                 self.checked += 1
                 for task in self._history.tasks_on(change.object.id):
@@ -252,11 +260,11 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
 
     def on_deadline(self, key: str) -> None:
         """Check the tasks on a node that has changed."""
-        node = self._history.nodes.get(key)
+        node, present = self._history.nodes.get(key), self._present.pop(key, set())
         if node is None:
             self._check_removed(key)
         elif node.spec.availability != Availability.PAUSE:
-            self._check(node)
+            self._check(node, present)
 
     def _check_removed(self, node_id: str) -> None:
         for task in self._history.all_tasks_on(node_id):
@@ -268,7 +276,7 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
             if task.desired_state == TaskState.RUNNING and task.status.state > TaskState.PENDING:
                 self.fail(f"{describe(task)} should still run on a removed node")
 
-    def _check(self, node: Node) -> None:
+    def _check(self, node: Node, present: set[str]) -> None:
         there = self._history.all_tasks_on(node.id)
         if any(task.generic and is_desired(task) for task in there):
             return  # Docker 20.10 may stop looking at the first of these, even if it has finished
@@ -281,7 +289,7 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
                 continue  # a replacement that waits for its restart delay; replaced after it
             self.checked += 1
             unmet = first_unmet(service.spec.task.placement.constraints, node)
-            why = f"doesn't meet {unmet}" if unmet is not None else ""
+            why = f"doesn't meet {unmet}" if unmet is not None and task.id in present else ""
             if not is_up_and_undrained(node):
                 # Swarm's orchestrator of jobs ignores changes of nodes
                 why = "is down or drained" if service.job is None else ""

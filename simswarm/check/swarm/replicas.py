@@ -263,9 +263,10 @@ class DelayedTasksAreStarted(HistoryInvariant):
                 if task.id not in waits:
                     waits[task.id] = self._new_wait(task)
                     self._expect(task)
-            elif waits and waits.pop(task.id, None) is not None:
+                continue
+            if waits and waits.pop(task.id, None) is not None:
                 history.deadlines.cancel(self, task.id)
-            elif waits and old is not None and not is_desired(task) and is_desired(old):
+            if waits and old is not None and not is_desired(task) and is_desired(old):
                 self._await(task)
 
     def _new_wait(self, task: Task) -> _Wait:

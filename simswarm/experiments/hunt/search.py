@@ -170,6 +170,8 @@ class Search:
     """The folder of the journal; None if nothing is saved."""
     fresh: bool = False
     """Forget what the journal holds."""
+    can_recover: bool = True
+    """False if the target's own events leave a fault in force, or no quorum."""
     done: FinishedSeeds = field(init=False)
 
     def __post_init__(self) -> None:
@@ -229,6 +231,12 @@ class Search:
     def never_reached(self) -> list[str]:
         """The target's states that no hunt has reached."""
         return [state for state in self.target.states if not self.totals.counters.get(state)]
+
+    @property
+    def is_decided(self) -> bool:
+        """True if some hunt was judged as far as the target allows."""
+        totals = self.totals
+        return totals.runs > totals.unknown + (totals.not_recoverable if self.can_recover else 0)
 
     @property
     def is_over(self) -> bool:

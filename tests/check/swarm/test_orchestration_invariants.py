@@ -520,6 +520,21 @@ def test_tasks_placed_together_fill_a_node_up_to_the_next(watch, before, new, ho
     assert watch.spread.holds is holds
 
 
+def test_the_first_slot_of_a_job_is_placed_together_with_the_others(watch):
+    ready, described = NodeStatus(NodeState.READY), NodeDescription("n")
+    nodes = [Node(id, NodeSpec(), description=described, status=ready) for id in "abc"]
+    watch.commit(*map(Created, nodes))
+    task = running("t", TaskState.RUNNING)
+    watch.commit(*(Created(replace(task, id=f"old-{n}", node_id="c")) for n in range(5)))
+    watch.spread.violations.clear()
+    watch.now += 60 * SECOND
+    pending = [replace(task, id=f"new-{slot}", slot=slot, node_id="") for slot in range(6)]
+    watch.commit(*map(Created, pending))
+    places = zip(pending, "abbbbb", strict=True)
+    watch.commit(*(Updated(replace(old, node_id=node), old) for old, node in places))
+    assert watch.spread.holds
+
+
 @pytest.mark.parametrize(("places", "holds"), [("b", False), ("ab", True)])
 def test_tasks_go_to_a_node_with_failures_after_the_better_ones(watch, places, holds):
     ready, described = NodeStatus(NodeState.READY), NodeDescription("n")
@@ -552,6 +567,20 @@ def test_a_finished_task_with_a_gpu_may_hide_those_behind_it(watch, has_gpu):
     kept.on_committed([changed], 9)
     watch.wait(6 * SECOND)
     assert kept.holds is has_gpu
+
+
+def test_constraints_are_not_enforced_on_a_task_that_came_after_its_node_changed(watch):
+    kept = UnavailableNodesLoseTheirTasks(watch.history)
+    placement = Placement(constraints=("node.role==manager",))
+    service = Service("s", ServiceSpec("web", replace(TASK, placement=placement), Replicated(1)))
+    node = Node("n", NodeSpec(), status=NodeStatus(NodeState.READY))
+    watch.commit(Created(node), Created(service))
+    changed = Updated(replace(node, meta=Meta(9)), node)
+    watch.commit(changed)
+    kept.on_committed([changed], 9)
+    watch.commit(Created(running("outdated", TaskState.RUNNING)))
+    watch.wait(6 * SECOND)
+    assert (kept.checked, kept.holds) == (1, True)
 
 
 @pytest.mark.parametrize(("version", "holds"), [(2, True), (3, False)])
@@ -737,11 +766,12 @@ def test_a_new_leader_may_leave_a_failed_task_of_a_job_waiting(
     assert watch.starts.holds is holds
 
 
-def test_a_waiting_task_kept_by_an_update_waits_for_the_tasks_that_the_update_stops(watch):
+@pytest.mark.parametrize("desired", [TaskState.RUNNING, TaskState.READY])
+def test_a_waiting_task_kept_by_an_update_waits_for_the_tasks_that_the_update_stops(watch, desired):
     """A rollback keeps the first of two tasks without a node. The other one never ends."""
     status = TaskStatus(TaskState.PENDING)
     kept = replace(running("t1", TaskState.READY), node_id="", status=status)
-    other = replace(kept, id="t2", desired_state=TaskState.RUNNING)
+    other = replace(kept, id="t2", desired_state=desired)
     watch.commit(Created(kept))
     watch.commit(Created(other))
     watch.wait(5 * SECOND)

@@ -3,12 +3,10 @@
 import pytest
 
 from simswarm.experiments.hunt.swarm.target import Swarm
-from simswarm.runner.outcome import checks
 from simswarm.runner.outcome.network.tables import TablesAreRight
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.shipped import find_scenario
-from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.gossip.discovery import ServiceDiscovery
 
 
@@ -33,7 +31,4 @@ def test_hunts_find_that_a_start_first_update_leaves_no_task():
 @pytest.mark.slow
 def test_hunts_find_that_nodes_know_no_names(monkeypatch):
     monkeypatch.setattr(ServiceDiscovery, "add", lambda *_, **__: None)
-    # Six minutes of settling, with requests, would take most of the time.
-    monkeypatch.setattr(checks, "CHECKS", (TablesAreRight,))
-    monkeypatch.setattr(checks, "SETTLING_LIMIT", 30 * SECOND)
     assert first_finding() == TablesAreRight.rule

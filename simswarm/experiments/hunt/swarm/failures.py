@@ -3,7 +3,8 @@
     invariants broken, expectations not held, simswarm itself failing ──> Failure(kind, name)
 
 Two runs fail alike if they have a failure of the same kind and name. Of several, the most serious
-counts: an exception in simswarm, then an invariant, then the expectation that failed first.
+counts: an exception that ended the run, an invariant, an exception in a check, then the expectation
+that failed first.
 
 Not here: playing (`runner/runner.py`), verdicts of expectations (`runner/expectations/`).
 """
@@ -135,7 +136,12 @@ def _failures(run: Run) -> tuple[Failure, ...]:
         for expectation in run.expectations
         if expectation.verdict == "fail"
     ]
-    return (*sorted(broken, key=_moment), *sorted(missed, key=_moment))
+    raised = [
+        Failure("bug", f"simswarm can check that {invariant.name}", invariant.stopped)
+        for invariant in run.invariants
+        if invariant.has_raised
+    ]
+    return (*sorted(broken, key=_moment), *raised, *sorted(missed, key=_moment))
 
 
 def _moment(failure: Failure) -> tuple[bool, int]:
