@@ -447,21 +447,29 @@ class Engine:
         container.set_health(self._env.now, healthy=healthy)
         self._readers.printed(container)
         self._sink.engine_health(container.config, healthy=healthy)
-        waiting = self._starting(container)
+        waiting = self._current(StartContainer, container)
         if waiting is not None:
             self._end(waiting, _running(container) if healthy else Failed(_UNHEALTHY_TEXT))
         elif not healthy and self._is_available():
             self._sink.engine_event(ContainerUnhealthy(container.id, container.config.task))
 
     def _on_exit(self, ending: tuple[Container, int]) -> None:
+        """Let a container exit by itself, which also ends a stop command that waits for it."""
         container, exit_code = ending
-        if container.running:
-            self._die(container, exit_code)
+        if not container.running:
+            return
+        stopping = self._current(StopContainer, container)
+        self._die(container, exit_code)
+        if stopping is not None and not stopping.over:
+            self._sink.engine_acted("stop", container.config, None)
+            self._end(stopping, Done(container=container.id))
 
-    def _starting(self, container: Container) -> _Operation | None:
-        """Return the running start command of this container, or None."""
+    def _current(
+        self, kind: type[StartContainer | StopContainer], container: Container
+    ) -> _Operation | None:
+        """Return the running command of this kind for a container, or None."""
         queue = self._queues.get(container.config.task)
-        if queue and isinstance(queue[0].command, StartContainer):
+        if queue and isinstance(queue[0].command, kind):
             return queue[0] if queue[0].command.container == container.id else None
         return None
 
@@ -470,7 +478,7 @@ class Engine:
         self._readers.printed(container)
         self._sink.engine_acted("die", container.config, exit_code)
         occurrence = ContainerDied(container.id, container.config.task, exit_code)
-        waiting = self._starting(container)
+        waiting = self._current(StartContainer, container)
         if waiting is not None:
             waiting.delayed_events.append(occurrence)
             self._end(waiting, _exited(container))
@@ -481,7 +489,7 @@ class Engine:
         """Let a task's container exit by itself; False if none is running."""
         for container in self.containers.values():
             if container.config.task == task and container.running:
-                self._die(container, exit_code)
+                self._on_exit((container, exit_code))
                 return True
         return False
 
