@@ -146,9 +146,9 @@ class ReplacementsDoNotStartEarly(HistoryInvariant):
                     old for old in replacement.awaited if not is_lost(history, old)
                 ]
         for task, old, is_deleted in history.task_changes:
+            if old is not None and not is_desired(task) and is_desired(old):
+                self._await_also(old)
             if task.id not in self._pending:
-                if old is not None and not is_desired(task) and is_desired(old):
-                    self._await_also(old)
                 continue
             if is_deleted or not is_desired(task):
                 self._take(task.id)

@@ -67,6 +67,9 @@ class Disturbances:
         """The nodes that are or were managers."""
         self._sessions: dict[str, tuple[Instant, Instant]] = {}
         """Node → when its session was opened, and when its last heartbeat was answered."""
+        self._interrupted: set[str] = set()
+        """Nodes that crashed while they registered. Unlike in Docker, the answer may reach their
+        next process, whose session is then replaced just after its first heartbeat."""
         self.heard: dict[str, Instant] = {}
         """Node id → the last time at which the leader got its heartbeat or registration."""
         self.is_forced_cluster = False
@@ -98,14 +101,17 @@ class Disturbances:
 
     def on_crash(self, host: Host) -> None:
         """Forget a node's session."""
-        self._sessions.pop(host.name, None)
+        if self._sessions.pop(host.name, None) is None:
+            self._interrupted.add(host.name)
 
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
         """Note heartbeats and their answers."""
         if type(given) is not Deliver or (tag := codec.tag_of(given.frame)) not in _TAGS:
             return
         if tag == _REPLY:
-            if host.name in self._sessions:
+            if host.name in self._interrupted:
+                self._interrupted.remove(host.name)
+            elif host.name in self._sessions:
                 self._sessions[host.name] = self._sessions[host.name][0], self._now()
             return
         sender, message = given.identity, codec.decode(given.frame)

@@ -97,6 +97,7 @@ NO_LEADER_TEXT = (
 """Source: swarmkit manager/state/raft/raft.go errLostQuorum."""
 REDIRECTED_TEXT = "more than one redirect to leader from: [{}]"
 """Source: swarmkit protobuf/plugin/raftproxy (redirectChecker)."""
+SHUTDOWN_TEXT = "the manager is shutting down"
 CUT_OFF_TEXT = "the connection to the leader was lost before the answer was complete"
 
 
@@ -193,7 +194,7 @@ class ApiProxy:
     def shutdown(self) -> None:
         """Answer all calls with an error, because the node stops."""
         for opened in tuple(self._open.values()):
-            self._finish(opened, _failed(Unavailable("the manager is shutting down")))
+            self._finish(opened, _failed(Unavailable(SHUTDOWN_TEXT)))
 
     # ── calls passed on by other managers ────────────────────────────────────────────────────
 
@@ -413,6 +414,12 @@ class Forwarder:
         """Forget all agents: this manager leads now, and they hear from its dispatcher."""
         self._relayed.clear()
         self._certificate_requests.clear()
+
+    def shutdown(self) -> None:
+        """End the sessions that pass through this manager, because its server stops."""
+        for origin, relayed in self._relayed.items():
+            self.refuse(origin, relayed.session_id, SHUTDOWN_TEXT)
+        self._relayed.clear()
 
     def peer_lost(self, target: Address) -> None:
         """React to a broken stream to a manager or an agent."""

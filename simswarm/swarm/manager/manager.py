@@ -328,6 +328,7 @@ class Manager:
     def shutdown(self) -> None:
         """Answer open calls with errors, and stop."""
         self._calls.shutdown()
+        self._forwarder.shutdown()
         self.watches.shutdown()
         self._stop_loops()
         self.replica.shutdown()

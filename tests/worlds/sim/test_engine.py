@@ -177,6 +177,17 @@ def test_commands_of_a_task_run_in_order_and_tasks_do_not_wait_for_each_other():
     assert [bench.when[id] for id in ids] == [stopped, stopped + REMOVE_TIME, stopped]
 
 
+def test_a_stop_ends_when_the_container_exits_by_itself():
+    bench = Bench(slow=ImageBehaviour(stop=Fixed(60 * SECOND)))
+    stop = bench.run(StopContainer(bench.started("t1", "slow"), "t1", GRACE))
+    bench.wait(SECOND)
+    bench.engine.exit("t1", 3)
+    exited = bench.env.now
+    bench.wait()
+    assert bench.when[stop] == exited
+    assert bench.acts == [("die", "t1", 3), ("stop", "t1", None)]
+
+
 def test_a_stop_within_the_grace_period_ends_with_0_else_with_sigkill_and_137():
     bench = Bench(slow=ImageBehaviour(stop=Fixed(60 * SECOND)))
     quick, slow = bench.started("t1"), bench.started("t2", "slow")

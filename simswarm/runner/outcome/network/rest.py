@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 
 from simswarm.runner.outcome.base import Observed, OutcomeCheck
 from simswarm.runner.outcome.network.disturbances import DISTURBANCES, CalmTime, all_tables
-from simswarm.runner.outcome.network.spread import LARGEST_EVENT
+from simswarm.runner.outcome.network.spread import LARGEST_EVENT, is_busy
 from simswarm.swarm.base.effects import Channel, Effect, Input, Send
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
@@ -58,6 +58,8 @@ class GossipComesToRest(OutcomeCheck):
         self._counter: _MessageCounter | None = None
         self._has_changed = False
         """True if tables or members have changed in the last second."""
+        self._last_change: dict[str, Instant] = {}
+        """Node → the last change of the tasks in its tables."""
         self._patience = BUSY_SECONDS
         self._has_rested = False
         self._first_removals: dict[NodeNetworks, tuple[str, Instant]] = {}
@@ -66,6 +68,8 @@ class GossipComesToRest(OutcomeCheck):
     def on_record(self, record: TraceRecord) -> None:
         self._calm.on_record(record)
         self._has_changed = True
+        if record.kind == "overlay.record":
+            self._last_change[record.node] = self.clock()
         if record.get("action") == "remove" and (tables := self.view.gossip_tables(record.node)):
             self._first_removals.setdefault(tables, (record.get("task"), self.run.world.now))
 
@@ -75,13 +79,20 @@ class GossipComesToRest(OutcomeCheck):
         return next(filter(None, lacks), "")
 
     def _circulating(self, tables: Mapping[str, NodeNetworks]) -> str:
-        waiting = {message: node for node, own in tables.items() for message in _queued(own)}
+        idle = {node: own for node, own in tables.items() if not self._is_flooded(node, own)}
+        waiting = {message: node for node, own in idle.items() for message in _queued(own)}
         self._waiting = set(waiting) if self._waiting is None else self._waiting & set(waiting)
         self.checked += 1
         for message, node in waiting.items():
             if message in self._waiting:
                 return f"{node} still gossips a message of the type {type(message).__name__}"
         return ""
+
+    def _is_flooded(self, node: str, tables: NodeNetworks) -> bool:
+        """Return True if new changes keep a node's queue long. Gossip prefers the messages that
+        were sent least often, so old ones may then wait for ever."""
+        is_changing = self.clock() - self._last_change.get(node, 0) < SECOND
+        return is_changing and any(is_busy(tables, id) for id in tables.gossip.db.table_queues)
 
     def _traffic(self, tables: Mapping[str, NodeNetworks]) -> str:
         """Describe the messages of the last second, until a second at rest has been seen."""

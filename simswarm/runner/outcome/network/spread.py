@@ -133,7 +133,7 @@ class ChangesSpread(OutcomeCheck):
         replaces = kind != "fetch" and any(
             (one.owner, one.network, one.task) == (owner, network, task) for one in self._open
         )
-        if by and not replaces and not _is_busy(owner, network):
+        if by and not replaces and not is_busy(owner, network):
             now = self.run.world.now
             self._open.append(_Change(now, kind, owner, network, task, by, len(by)))
 
@@ -143,7 +143,7 @@ class ChangesSpread(OutcomeCheck):
             change = self._open.popleft()
             present = all_tables(self.run).values()
             is_undisturbed = self._calm.has_lasted(now - change.at + 2 * SECOND)
-            is_excluded = change.is_replaced or _is_busy(change.owner, change.network)
+            is_excluded = change.is_replaced or is_busy(change.owner, change.network)
             if is_undisturbed and change.owner in present and not is_excluded:
                 waiting = [name for name, one in change.waiting.items() if one in present]
                 self._judge(change, [name for name in waiting if _lacks(change, name)])
@@ -167,7 +167,8 @@ def _lacks(change: _Change, node: str) -> bool:
     return _is_peer(change.waiting[node], change.owner, change.network) != (change.kind == "join")
 
 
-def _is_busy(tables: NodeNetworks, network: str) -> bool:
+def is_busy(tables: NodeNetworks, network: str) -> bool:
+    """Return True if a change on a network may have to wait for a node's other messages."""
     queue = tables.gossip.db.table_queues.get(network)
     sizes = [] if queue is None else [one.size for one in queue.waiting]
     return sum(sizes) > LIGHT_LOAD or max(sizes, default=0) > LARGEST_EVENT
