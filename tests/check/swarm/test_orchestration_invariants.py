@@ -799,6 +799,25 @@ def test_a_waiting_task_kept_by_an_update_starts_after_one_of_two_tasks(watch, s
     assert watch.in_time.holds is bool(stopped)
 
 
+def test_a_replacement_may_start_after_another_waiting_one_has_ended(watch):
+    """Both tasks of a slot were restarted, and an update keeps one of the two replacements."""
+    watch.commit(Created(Node("n", NodeSpec())))
+    waiting = []
+    for id in ("t0", "t1"):
+        old = running(id, TaskState.RUNNING)
+        ready = TaskStatus(TaskState.READY)
+        new = replace(old, id=id + "+", desired_state=TaskState.READY, status=ready)
+        watch.commit(Created(old))
+        watch.commit(Updated(replace(old, desired_state=TaskState.SHUTDOWN), old), Created(new))
+        waiting.append(new)
+    dropped, kept = waiting
+    told = replace(dropped, desired_state=TaskState.SHUTDOWN)
+    watch.commit(Updated(told, dropped))
+    watch.commit(Updated(replace(told, status=TaskStatus(TaskState.SHUTDOWN)), told))
+    watch.commit(Updated(replace(kept, desired_state=TaskState.RUNNING), kept))
+    assert (watch.in_time.checked, watch.in_time.holds) == (1, True)
+
+
 def test_checking_a_replacement_costs_the_same_however_many_others_wait(watch):
     def calls_to_replace(slot: int) -> int:
         old = replace(running(f"old{slot}", TaskState.RUNNING), slot=slot)

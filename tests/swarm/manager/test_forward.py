@@ -4,7 +4,12 @@ from __future__ import annotations
 
 from simswarm.swarm.base.effects import Channel, Outbox
 from simswarm.swarm.base.time import Now
-from simswarm.swarm.manager.forwarding import AGENT_LOST_TEXT, LEADER_LOST_TEXT, NO_LEADER_TEXT
+from simswarm.swarm.manager.forwarding import (
+    AGENT_LOST_TEXT,
+    LEADER_LOST_TEXT,
+    NO_LEADER_TEXT,
+    SHUTDOWN_TEXT,
+)
 from simswarm.swarm.manager.routing import Route, send_to_agent
 from simswarm.swarm.model.objects import NodeDescription
 from simswarm.swarm.wire import codec
@@ -90,6 +95,15 @@ def test_when_the_leader_is_lost_its_agents_are_told_once():
     ]
     # w2 has its answer already
     assert [type(message) for _, message, _ in to_agent(trio, "w2")] == [RootCertificate]
+
+
+def test_a_manager_that_stops_ends_the_sessions_that_pass_through_it():
+    trio = Trio()
+    trio.message("w1", "m2", BEAT)
+    trio.step("m2", lambda manager: manager.shutdown())
+    assert to_agent(trio) == [
+        ("m2", SessionRefused("session-1", "unavailable", SHUTDOWN_TEXT), Channel.CONTROL)
+    ]
 
 
 def test_when_the_leader_is_lost_before_it_answered_a_joiner_it_is_told():
