@@ -180,7 +180,8 @@ def test_a_manager_that_stays_behind_is_a_violation(monkeypatch):
 
 
 def test_a_forgotten_demotion_is_named_and_leaves_the_end_unjudged():
-    crash = "{at: 4s, crash: {target: m1, lose: unsynced}, for: 500ms}"
+    # before the next write, which comes when the worker that m2 served registers again
+    crash = "{at: 3s10ms, crash: {target: m1, lose: unsynced}, for: 500ms}"
     done = run("{at: 3s, demote: m2}", crash, managers=2, cluster="node: {boot: 0s}")
     assert violations(done) == {}
     assert done.result["outcome"]["quirks"] == ["change of managers is forgotten"]
