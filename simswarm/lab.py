@@ -20,6 +20,7 @@ from simswarm.experiments.lab.vocabulary import Input as Input
 from simswarm.experiments.lab.vocabulary import Message as Message
 from simswarm.experiments.lab.vocabulary import Node as Node
 from simswarm.experiments.lab.vocabulary import NotLeader as NotLeader
+from simswarm.experiments.lab.vocabulary import PeerLost as PeerLost
 from simswarm.experiments.lab.vocabulary import Request as Request
 from simswarm.experiments.lab.vocabulary import Save as Save
 from simswarm.experiments.lab.vocabulary import Saved as Saved
@@ -34,9 +35,15 @@ from simswarm.experiments.lab.vocabulary import View as View
 if TYPE_CHECKING:
     from simswarm.experiments.hunt.raft.plan import Plan as Plan
     from simswarm.experiments.hunt.raft.run import Outcome as Outcome
+    from simswarm.experiments.lab.assumptions import Assumes as Assumes
+    from simswarm.experiments.lab.assumptions import Clients as Clients
+    from simswarm.experiments.lab.finding import Finding as Finding
+    from simswarm.experiments.lab.hosting import NotSimulated as NotSimulated
     from simswarm.experiments.lab.planning import read_plan as read_plan
+    from simswarm.experiments.lab.process.maelstrom import maelstrom as maelstrom
+    from simswarm.experiments.lab.process.program import Process as Process
+    from simswarm.experiments.lab.process.program import Refused as Refused
     from simswarm.experiments.lab.programs import program as program
-    from simswarm.experiments.lab.report import Counterexample as Counterexample
     from simswarm.experiments.lab.report import Report as Report
     from simswarm.experiments.lab.run import play as play
     from simswarm.experiments.lab.search import hunt as hunt
@@ -50,12 +57,18 @@ _LAZY_MODULES = {
     "Outcome": "simswarm.experiments.hunt.raft.run",
     "read_plan": "simswarm.experiments.lab.planning",
     "program": "simswarm.experiments.lab.programs",
-    "Counterexample": "simswarm.experiments.lab.report",
     "Report": "simswarm.experiments.lab.report",
     "play": "simswarm.experiments.lab.run",
     "hunt": "simswarm.experiments.lab.search",
     "shrink": "simswarm.experiments.lab.search",
     "plans": "simswarm.experiments.lab.strategies",
+    "Finding": "simswarm.experiments.lab.finding",
+    "Assumes": "simswarm.experiments.lab.assumptions",
+    "Clients": "simswarm.experiments.lab.assumptions",
+    "NotSimulated": "simswarm.experiments.lab.hosting",
+    "Process": "simswarm.experiments.lab.process.program",
+    "Refused": "simswarm.experiments.lab.process.program",
+    "maelstrom": "simswarm.experiments.lab.process.maelstrom",
     "VERSIONS": "simswarm.experiments.lab.students",
     "glued": "simswarm.experiments.lab.students",
 }

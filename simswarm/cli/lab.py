@@ -1,30 +1,158 @@
-"""`simswarm lab grade`: grades a student's Raft or other replicated service."""
+"""`simswarm lab`: hunts bugs in a user's Raft or other replicated service, or grades one."""
 
 from __future__ import annotations
 
+import importlib
 import json
 import os
+import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.exits import FAILED, OK, InvalidUsage, guarded, sigterm_interrupts
+from simswarm.cli.exits import FAILED, OK, UNDECIDED, InvalidUsage, guarded, sigterm_interrupts
 from simswarm.cli.progress import activity
-from simswarm.cli.state import put, put_result, say
-from simswarm.userfiles import check_writable, remove_file, write_file
+from simswarm.cli.state import put, put_result, say, state, warn
+from simswarm.userfiles import check_writable, make_folder, remove_file, write_file
 
 if TYPE_CHECKING:
     from simswarm.experiments.lab.grading.grader import Grade
+    from simswarm.experiments.lab.report import Report
 
+FINDINGS = Path(".simswarm/lab")
 app = typer.Typer(
     no_args_is_help=True,
     add_completion=False,
     rich_markup_mode=None,
-    help="Grade students' implementations of Raft.",
-    callback=lambda: None,  # keeps `grade` a subcommand although it is the only one
+    help="Test or grade other implementations of Raft.",
 )
+
+
+def _option(help: str, **settings: Any) -> Any:
+    return typer.Option(help=help, show_default=False, **settings)
+
+
+@app.command()
+@guarded
+def hunt(
+    node: Annotated[str, typer.Argument(help="FILE:CLASS, or a FILE for Maelstrom's lin-kv.")],
+    members: Annotated[int, typer.Option(min=1, max=9, help="Number of members.")] = 3,
+    seeds: Annotated[str | None, _option("N, or A..B. Default: 200; no limit with --cpu.")] = None,
+    cpu: Annotated[str | None, _option("CPU time for searching and shrinking: 60s.")] = None,
+    max_election_timeout: Annotated[str | None, _option("Default: 400ms; Maelstrom: 4s.")] = None,
+    network: Annotated[str | None, _option("tcp or datagrams.")] = None,
+    crash: Annotated[str | None, _option("never, kill or power.")] = None,
+    clocks: Annotated[str | None, _option("steady or wrong.")] = None,
+    ops: Annotated[str | None, _option("The clients' operations: read,write,append,cas.")] = None,
+    repeat: Annotated[bool | None, _option("Clients may repeat unanswered commands.")] = None,
+    commands: Annotated[int | None, _option("The rough number of commands in a run.")] = None,
+    ignore: Annotated[list[str] | None, _option("An invariant that isn't checked.")] = None,
+    extensions: Annotated[str, _option("For Maelstrom: packages with harmless C code.")] = "",
+    keep_going: Annotated[
+        bool, typer.Option("--keep-going", help="Report each kind of violation.")
+    ] = False,
+    out: Annotated[Path, typer.Option(help="The folder for pages and tests.")] = FINDINGS,
+) -> None:
+    """Search for bugs with random faults. Exit code 0: none found, 1: found, 3: undecided."""
+    from simswarm import lab
+    from simswarm.swarm.base.errors import InvalidSpec
+
+    _fix_hash_seed()
+    make_folder(out)
+    check_writable(out / "finding.html")
+    assumptions: dict[str, Any] = {"network": network, "crash": crash, "clocks": clocks}
+    file, _, name = node.partition(":")
+    packages = extensions.split(",") if extensions else []
+    if name and packages:
+        raise InvalidUsage(f"--extensions is for Maelstrom; give {name} the attribute `extensions`")
+    try:
+        with sigterm_interrupts():
+            report = lab.hunt(
+                _load_class(Path(file), name) if name else lab.maelstrom(file, extensions=packages),
+                members=members,
+                seeds=None if seeds is None else _seeds(seeds),
+                cpu=cpu,
+                max_election_timeout=max_election_timeout,
+                assumes=lab.Assumes(**assumptions),
+                clients=lab.Clients(None if ops is None else ops.split(","), repeat, commands),
+                ignore=ignore or (),
+                keep_going=keep_going,
+                progress=say if state.progress else None,
+            )
+    except InvalidSpec as error:
+        raise InvalidUsage(error.message.removeprefix("lab: ")) from error
+    except KeyboardInterrupt as interrupt:
+        for note in getattr(interrupt, "__notes__", ()):
+            warn(note)
+        raise
+    _report_hunt(report, out, Path(file), name)
+    raise typer.Exit(FAILED if report.findings else OK if report.held else UNDECIDED)
+
+
+def _fix_hash_seed() -> None:
+    """Start this command again with a fixed order of sets, so that it always finds the same."""
+    if state.owns_process and os.name == "posix" and not os.environ.get("PYTHONHASHSEED"):
+        command = [sys.executable, *sys.orig_argv[1:]]
+        os.execve(sys.executable, command, os.environ | {"PYTHONHASHSEED": "0"})
+
+
+def _seeds(text: str) -> range:
+    match text.split(".."):
+        case [count] if count.isdecimal():
+            return range(int(count))
+        case [first, last] if first.isdecimal() and last.isdecimal():
+            return range(int(first), int(last) + 1)
+    raise InvalidUsage(f"--seeds is a number, or a range such as 7..20; found {text!r}")
+
+
+def _load_class(file: Path, name: str) -> Any:
+    from simswarm.experiments.lab.tracebacks import describe_exception
+    from simswarm.problems import did_you_mean
+    from simswarm.swarm.base.extras import MissingExtra
+
+    if not file.is_file() or file.suffix != ".py":
+        raise InvalidUsage(f"{file} is no Python file; write FILE.py:CLASS")
+    if not file.stem.isidentifier() or file.stem in sys.modules:
+        raise InvalidUsage(f"{file} can't be imported as {file.stem!r}; give the file another name")
+    sys.path.insert(0, str(file.parent.absolute()))
+    try:
+        module = importlib.import_module(file.stem)
+    except MissingExtra:
+        raise
+    except (Exception, SystemExit) as error:
+        raise InvalidUsage(f"{file} can't be imported: {describe_exception(error)}") from error
+    if not hasattr(module, name):
+        classes = [key for key, value in vars(module).items() if isinstance(value, type)]
+        hint = did_you_mean(name, classes) or f"its classes: {', '.join(classes) or 'none'}"
+        raise InvalidUsage(f"{file} has no class {name!r}; {hint}")
+    return getattr(module, name)
+
+
+def _report_hunt(report: Report, out: Path, file: Path, name: str) -> None:
+    """Save a page and a test for each finding, and print the report."""
+    folder = os.path.relpath(file.parent.resolve(), out.resolve())
+    imports = (
+        "import sys\nfrom pathlib import Path\n\n"
+        f"sys.path.insert(0, str((Path(__file__).parent / {folder!r}).resolve()))\n"
+        f"from {file.stem} import {name}\n"
+    )
+    findings = []
+    for finding in report.findings:
+        say(f"repeating under other hash seeds: {finding.kind}")
+        stem = f"{name or file.stem}_{finding.name}"
+        page, test = out / f"{stem}.html", out / f"test_{stem}.py"
+        finding.save_page(page)
+        write_file(test, imports + finding.as_test(name) if name else finding.as_test())
+        fields = {key: getattr(finding, key) for key in ("kind", "invariant", "count", "seed")}
+        findings.append(
+            fields | {"message": finding.outcome.message, "page": str(page), "test": str(test)}
+        )
+    verdict = "violated" if findings else "held" if report.held else "undecided"
+    result = {"verdict": verdict, "runs": report.runs, "findings": findings, "report": str(report)}
+    saved = [f"saved {one['page']} and {one['test']}" for one in findings]
+    put_result(result, lambda: put("\n".join([str(report), *saved])))
 
 
 @app.command()

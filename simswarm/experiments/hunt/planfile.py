@@ -186,7 +186,12 @@ _UNITS: dict[str, Any] = {
     "Milliseconds": Annotated[int, CustomSyntax(_milliseconds, None, {})],
     "Percent": Annotated[int, CustomSyntax(_percent, None, {})],
 }
-_TYPES: dict[Any, Any] = {int: Integer, bool: Flag, str: AnyText}
+_TYPES: dict[Any, Any] = {
+    int: Integer,
+    bool: Flag,
+    str: AnyText,
+    tuple[str, ...]: tuple[AnyText, ...],
+}
 
 
 @cache

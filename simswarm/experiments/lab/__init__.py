@@ -2,6 +2,7 @@
 
 Reading order: `vocabulary` (the inputs and effects of a node), `adapter` (their translation for the
 simulator), `watching` and `sharing` (the checks), `clients`, `recovery`, `run` (one run),
-`planning`, `search`, `recorder`, `report`. `programs` runs members as processes, and `grading`
-grades hand-ins. `students` holds three Rafts with one mistake each, and an adapter for them.
+`assumptions`, `planning`, `search`, `recorder`, `finding`, `report`. `programs` runs members as
+real processes, and `grading` grades hand-ins. `process` runs unmodified Python programs. `students`
+holds three Rafts with one mistake each, and an adapter for them.
 """

@@ -17,6 +17,7 @@ from random import Random
 from simswarm.experiments.hunt.raft.found import InvariantViolated
 from simswarm.experiments.hunt.raft.kv_state_machine import Done, Redirect, entry_data
 from simswarm.experiments.hunt.raft.plan import Plan
+from simswarm.experiments.lab.hosting import NotSimulated
 from simswarm.experiments.lab.tracebacks import describe_exception
 from simswarm.experiments.lab.vocabulary import (
     Answer,
@@ -26,6 +27,7 @@ from simswarm.experiments.lab.vocabulary import (
     Message,
     Node,
     NotLeader,
+    PeerLost,
     Request,
     Save,
     Saved,
@@ -45,6 +47,7 @@ from simswarm.swarm.base.time import MILLISECOND, Now
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.wire import codec
 
+NO_EXCEPTION = "no exception"
 _CHANNELS = {"stream": effects.Channel.CONSENSUS, "datagram": effects.Channel.DATAGRAM}
 
 
@@ -67,6 +70,8 @@ class Adapter:
         """Effects that wait for a write to be durable."""
         self.answered = 0
         """Number of commands answered since the last boot."""
+        self.last_view: View | None = None
+        """The last view that the node has shown."""
 
     def step(self, given: effects.Input, now: Now) -> list[effects.Effect]:
         """React to one input."""
@@ -80,6 +85,8 @@ class Adapter:
         """Give one input to the node, and request its effects."""
         try:
             requested = self.node.step(given, self._out.now.mono // MILLISECOND)
+        except NotSimulated:
+            raise
         except (Exception, SystemExit) as error:
             raise failed(self.name, error) from error
         if not isinstance(requested or (), Iterable):
@@ -98,6 +105,7 @@ class Adapter:
             raise failed(self.name, error) from error
         if view is not None and not isinstance(view, View):
             raise self._misuse("view returns a lab.View", view)
+        self.last_view = view or self.last_view
         return view
 
     # ── in ───────────────────────────────────────────────────────────────────────────────────
@@ -106,6 +114,8 @@ class Adapter:
         match given:
             case effects.Deliver():
                 return Message(given.source, given.frame)
+            case effects.PeerLost(peer):
+                return PeerLost(peer)
             case effects.TimerFired(key):
                 return Timeout(key.name)
             case effects.Written():
@@ -177,8 +187,9 @@ class Adapter:
 class NodeBooter:
     """Boots the members of one plan for the simulator."""
 
-    def __init__(self, make: MakeNode, plan: Plan) -> None:
+    def __init__(self, make: MakeNode, plan: Plan, transport: str) -> None:
         self._make = make
+        self._channel = _CHANNELS[transport]
         self._plan = plan
 
     def boot(
@@ -189,7 +200,7 @@ class NodeBooter:
         plan, seed = self._plan, entropy.fork("node").integer(0, (1 << 64) - 1)
         setup = Setup(config.name, plan.names, files, Random(seed), plan.max_election_timeout, seed)
         out = effects.Outbox(codec.encode, now)
-        adapter = Adapter(setup, _CHANNELS[self._plan.transport], out)
+        adapter = Adapter(setup, self._channel, out)
         try:
             adapter.node = self._make(setup)
         except (Exception, SystemExit) as error:
@@ -202,4 +213,4 @@ def failed(member: str, error: BaseException) -> InvariantViolated:
     """Return the violation that an exception in a node's code stands for."""
     if isinstance(error, InvariantViolated):
         return InvariantViolated(error.invariant, f"{member}: {error.message}")
-    return InvariantViolated("no exception", f"{member}: {describe_exception(error)}")
+    return InvariantViolated(NO_EXCEPTION, f"{member}: {describe_exception(error)}")

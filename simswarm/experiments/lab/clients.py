@@ -5,6 +5,8 @@ Invariants:
         with its next number, a key and a value like any other, at its usual pace, and to the member
         that it would have asked anyway.
     I2. Clients know nothing about leaders but what the members answer.
+    I3. Clients with listed operations that don't repeat commands are strict, like Jepsen's: a late
+        answer enters the history, and a refused value must never appear.
 
 Not here: sending, repeating and the history (`experiments/hunt/raft/clients.py`), the choice
 (`recovery.py`).
@@ -16,12 +18,18 @@ from collections import deque
 from typing import NamedTuple
 
 from simswarm.experiments.hunt.raft.clients import Client, Clients
-from simswarm.experiments.hunt.raft.kv_state_machine import OPS, Command, Done
+from simswarm.experiments.hunt.raft.kv_state_machine import CAS, OPS, READ, Command, Done
 from simswarm.experiments.hunt.raft.plan import Plan
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.sim.world import World
+
+NEVER_WRITTEN = "0.0"
+ID_STEP = 100
+"""A strict client adds this to its id when it gives up: a session has one open command."""
+LATE_TIMEOUTS = 100
+"""Election timeouts for which a late answer is still heard."""
 
 
 class Order(NamedTuple):
@@ -61,6 +69,8 @@ class LabClient(Client):
     ) -> None:
         super().__init__(clients, name, entropy)
         self._only_orders = only_orders
+        self._is_strict = bool(clients.plan.ops) and not clients.plan.retry
+        self._id = name
         self._order: Order | None = None
         """The order that the current command stands for."""
         self._tried: list[str] = []
@@ -78,12 +88,46 @@ class LabClient(Client):
             super().next(None)
 
     def _operation(self) -> str:
-        return self._entropy.choice(OPS)
+        return self._entropy.choice(self._clients.plan.ops or OPS)
+
+    def _make_command(self, op: str, key: str) -> Command:
+        command = super()._make_command(op, key)
+        if op == CAS and command.expected is None and self._clients.plan.ops:
+            return replace(command, expected=NEVER_WRITTEN)
+        return command
 
     def _ask(self, command: Command) -> None:
         while self._target not in self._clients.reachable:
             self._choose_member("")
         super()._ask(command)
+
+    def _call(self, command: Command, timeout: int) -> None:
+        world, history = self._clients.world, self._clients.history
+        if not self._is_strict:
+            super()._call(command, timeout)
+            return
+        position: int | None = None
+
+        def on_reply(answer: object) -> None:
+            nonlocal position
+            if position is None:
+                position = len(history)  # if the client gives up, it adds the command there
+                self.on_reply(answer)
+            elif isinstance(answer, Done):
+                output = answer.output if command.op in (READ, CAS) else None
+                history[position] = replace(history[position], output=output, end=world.now)
+
+        world.call(
+            self._target, replace(command, client=self._id), on_reply, LATE_TIMEOUTS * timeout
+        )
+        world.env.call_in(timeout, on_reply, None)
+
+    def _retry(self, command: Command) -> None:
+        if self._is_strict:
+            # with a new value, a refused command that takes effect after all can be noticed
+            self._begin(command.op, command.key)
+        else:
+            super()._retry(command)
 
     def _choose_member(self, leader: str) -> None:
         """Choose the leader if it is known, else the next member, but none twice before all have
@@ -105,4 +149,5 @@ class LabClient(Client):
     def _give_up(self) -> None:
         if self._order is not None:
             self._clients.orders.appendleft(self._order)
+        self._id += ID_STEP
         super()._give_up()

@@ -22,6 +22,7 @@ from simswarm.experiments.lab.vocabulary import (
     Input,
     Message,
     NotLeader,
+    PeerLost,
     Request,
     Save,
     Saved,
@@ -49,6 +50,7 @@ class Prompt(Struct):
     given: str = ""
     now: int = 0
     source: str = ""
+    peer: str = ""
     data: bytes = b""
     name: str = ""
     count: int = 0
@@ -118,6 +120,8 @@ def input_of(prompt: Prompt) -> Input:
     match prompt.given:
         case "Message":
             return Message(prompt.source, prompt.data)
+        case "PeerLost":
+            return PeerLost(prompt.peer)
         case "Timeout":
             return Timeout(prompt.name)
         case "Saved":

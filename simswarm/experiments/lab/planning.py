@@ -6,6 +6,7 @@ Not here: the random choice of faults (`experiments/hunt/raft/draw.py`).
 from __future__ import annotations
 
 from math import ceil
+from operator import attrgetter
 from pathlib import Path
 from textwrap import dedent
 from typing import Any, NamedTuple
@@ -34,6 +35,8 @@ from simswarm.experiments.hunt.raft.plan import (
     Slow,
     raft_id,
 )
+from simswarm.experiments.lab.assumptions import Assumes, Clients
+from simswarm.experiments.lab.hosting import MAX_ELECTION_TIMEOUT
 from simswarm.experiments.lab.sequences import SEQUENCES, SEQUENCES_FOR_ONE
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
@@ -42,8 +45,10 @@ from simswarm.swarm.base.values import replace
 MIXED_PLANS = 4
 """Number of seeds with a random mix of faults after each round of `SEQUENCES`."""
 ELECTION_TICKS = 4
-MAX_ELECTION_TIMEOUT = 400
-"""Milliseconds."""
+BUSY_CLIENTS, COMMANDS_PER_TIMEOUT = 6, 40
+"""The clients of a run with many commands, and their usual commands in one election timeout."""
+CALM_TIMEOUTS = 2
+"""Election timeouts before each further round of faults in such a run."""
 TIMEOUT_RANGE = (2 * ELECTION_TICKS, 60_000)
 """The lowest and highest value of `max_election_timeout`, in milliseconds."""
 FAULTS = (
@@ -64,10 +69,44 @@ class PlanOptions(NamedTuple):
     stable_leader: bool = False
     """True if a leader must also stay while isolated members keep campaigning: Raft needs more than
     its paper's section 5 for that (PreVote, CheckQuorum)."""
+    assumes: Assumes = Assumes()
+    clients: Clients = Clients()
 
 
 def plan_for_seed(seed: int, options: PlanOptions) -> Plan:
     """Return the plan that belongs to a seed."""
+    return tailored(_draw(seed, options), options)
+
+
+def tailored(plan: Plan, options: PlanOptions) -> Plan:
+    """Adapt a plan to the user's assumptions and clients."""
+    if options.clients.commands:
+        plan = _busy(plan, options.clients.commands, options)
+    return options.assumes.restrict(options.clients.restrict(plan))
+
+
+def _busy(plan: Plan, commands: int, options: PlanOptions) -> Plan:
+    """Let clients send about this many commands, during the faults of several plans in a row."""
+    timeout, entropy = plan.max_election_timeout, Entropy(plan.seed, "/rounds")
+    length = max(plan.fault_phase, timeout + timeout * commands // COMMANDS_PER_TIMEOUT)
+    faults, start = list(plan.faults), plan.fault_phase + CALM_TIMEOUTS * timeout
+    while start < length:
+        later = postponed(_draw(entropy.integer(0, 1 << 32), options), start)
+        # a member that loses its disk never returns, and a majority must remain
+        faults += [one for one in later.faults if getattr(one, "lose", "") != "disk"]
+        start = later.fault_phase + CALM_TIMEOUTS * timeout
+    return replace(
+        plan,
+        faults=tuple(sorted((one for one in faults if one.at < length), key=attrgetter("at"))),
+        fault_phase=length,
+        clients=BUSY_CLIENTS,
+        keys=3,
+        # clients spend most of their time waiting for answers
+        think=min(max(1, BUSY_CLIENTS * length // (4 * commands)), timeout),
+    )
+
+
+def _draw(seed: int, options: PlanOptions) -> Plan:
     plan = fit(plan_of(seed, options.profile), options)
     sequences = SEQUENCES if options.members > 1 else SEQUENCES_FOR_ONE
     turn = seed % (len(sequences) + MIXED_PLANS)

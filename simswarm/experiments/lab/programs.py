@@ -6,7 +6,7 @@ Invariants:
     I1. Members never share a process, and a member that restarts gets another process than it had.
         So a variable that outlives a boot doesn't make up for a missing `Save`.
 
-Not here: the protocol (`jsonlines.py`), limits of time and memory (`process.py`).
+Not here: the protocol (`jsonlines.py`), limits of time and memory (`child.py`).
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ import msgspec
 
 from simswarm.experiments.hunt.raft.found import InvariantViolated
 from simswarm.experiments.lab import jsonlines
-from simswarm.experiments.lab.process import LIMITS, Process
+from simswarm.experiments.lab.child import LIMITS, ChildProcess
 from simswarm.experiments.lab.vocabulary import Effect, Input, Setup, View
 from simswarm.swarm.base.errors import InvalidSpec
 
@@ -46,7 +46,8 @@ def program(command: str | os.PathLike[str], *arguments: str | os.PathLike[str])
     if shutil.which(words[0]) is None:
         hint = "arguments are separate, as in lab.program('node', 'raft.js')"
         raise InvalidSpec(f"lab: {words[0]!r} is no executable file; {hint}")
-    return Program(words, f"lab.program({', '.join(map(repr, words))})")
+    env = os.environ | {"PYTHONHASHSEED": "0"}  # or each process of Python orders sets differently
+    return Program(words, f"lab.program({', '.join(map(repr, words))})", env)
 
 
 class Program:
@@ -56,14 +57,14 @@ class Program:
         self, command: Sequence[str], name: str, env: Mapping[str, str] | None = None
     ) -> None:
         self._command, self._name, self._env = command, name, env
-        self._processes: dict[str, Process] = {}
+        self._processes: dict[str, ChildProcess] = {}
         weakref.finalize(self, _close_all, self._processes)
 
     def __call__(self, setup: Setup) -> ProgramNode:
         processes = self._processes
         process = processes.pop(_SPARE, None)
         if process is None or process.is_closed:
-            process = Process(self._command, self._env, processes.values())
+            process = ChildProcess(self._command, self._env, processes.values())
         if setup.name in processes:
             processes[_SPARE] = processes[setup.name]
         processes[setup.name] = process
@@ -83,7 +84,7 @@ class Program:
         _close_all(self._processes)
 
 
-def _close_all(processes: dict[str, Process]) -> None:
+def _close_all(processes: dict[str, ChildProcess]) -> None:
     while processes:
         processes.popitem()[1].close()
 
@@ -91,7 +92,7 @@ def _close_all(processes: dict[str, Process]) -> None:
 class ProgramNode:
     """One boot of a member in a process."""
 
-    def __init__(self, process: Process, setup: Setup) -> None:
+    def __init__(self, process: ChildProcess, setup: Setup) -> None:
         self._process = process
         self._view: View | None = None
         self._output_bytes = 0

@@ -9,10 +9,8 @@ Not here: the text and the page that show the steps (`simswarm.report.viewer`).
 from __future__ import annotations
 
 import dataclasses
-import json
 import reprlib
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Callable, Mapping
 from enum import Enum
 from random import Random
 from typing import Any, NamedTuple
@@ -21,15 +19,26 @@ from simswarm.check.history import Operation
 from simswarm.experiments.hunt.raft.kv_state_machine import CAS, READ, Command
 from simswarm.experiments.hunt.raft.plan import Plan
 from simswarm.experiments.hunt.raft.run import Outcome
+from simswarm.experiments.lab.clients import ID_STEP
+from simswarm.experiments.lab.hosting import HostedNode
+from simswarm.experiments.lab.messages import (
+    MAX_ITEMS,
+    MAX_TEXT,
+    assignments,
+    describe_message,
+    short_repr,
+)
 from simswarm.experiments.lab.registers import Registers
-from simswarm.experiments.lab.run import LabTrial, Promises
+from simswarm.experiments.lab.run import LabTrial, Subject
 from simswarm.experiments.lab.vocabulary import (
     Answer,
     Effect,
     Input,
     MakeNode,
     Message,
+    Node,
     NotLeader,
+    PeerLost,
     Request,
     Save,
     Saved,
@@ -51,18 +60,16 @@ from simswarm.worlds.sim.driver import Host
 
 MAX_STEPS = 20_000
 """Number of steps that are kept up to the violation."""
-MAX_TEXT = 160
-"""Characters of a message's description."""
-MAX_ITEMS = 9
-"""Size up to which a dict or set counts as a variable worth showing."""
-_short_repr = reprlib.Repr()
-_short_repr.maxdict = _short_repr.maxset = MAX_ITEMS
-_short_repr.maxstring = 16
+MAX_LINES = 20
+"""Lines of a program's log that are kept for one step."""
 
 
-def record(node: MakeNode, plan: Plan, promises: Promises = "all") -> tuple[Outcome, Transcript]:
-    """Run a plan, and return its outcome with the steps of its nodes."""
-    trial = _RecordedTrial(node, plan, promises)
+def record(
+    subject: Subject, plan: Plan, meanwhile: Callable[[], None] | None = None
+) -> tuple[Outcome, Transcript]:
+    """Run a plan like `Subject.play`, and return its outcome with the steps of its nodes."""
+    trial = _RecordedTrial(subject, plan)
+    trial.watch.meanwhile = meanwhile
     outcome = trial.outcome(keep_trace=True)
     final = {name: member.summary() for name, member in trial.members.items()}
     wrong = trial.mark_answer(outcome.wrong_answer) if outcome.wrong_answer else None
@@ -83,8 +90,8 @@ class _RecordedAnswer(NamedTuple):
 class _RecordedTrial(LabTrial):
     """A run whose nodes report their steps. It observes its world for the faults between them."""
 
-    def __init__(self, node: MakeNode, plan: Plan, promises: Promises) -> None:
-        super().__init__(lambda setup: _RecordedNode(node, setup, self), plan, promises)
+    def __init__(self, subject: Subject, plan: Plan) -> None:
+        super().__init__(subject, plan)
         self.steps: list[Step] = []
         self.answers: list[_RecordedAnswer] = []
         self.members: dict[str, _RecordedNode] = {}
@@ -93,6 +100,9 @@ class _RecordedTrial(LabTrial):
         different messages, and a duplicate is the same one."""
         self._is_healing = False
         self.world.observers.append(self)
+
+    def boot(self, setup: Setup) -> Node:
+        return (_RecordedProgram if self.group else _RecordedNode)(super().boot, setup, self)
 
     def add(self, node: str, text: str, **fields: Any) -> None:
         self.steps.append(Step(self.world.now, node, text, **fields))
@@ -152,8 +162,7 @@ class _RecordedNode:
         self._requests: dict[int, tuple[Command, str]] = {}
         self._variables: dict[str, str] = {}
         self._state: NodeState | None = None
-        records = sum(map(len, setup.files.values()))
-        trial.add(self._name, f"boots, records on its disk: {records}", notable=True)
+        trial.add(self._name, self._describe_boot(setup), notable=True)
         self._node = make(setup)
         self.view = getattr(self._node, "view", None)
         trial.members[self._name] = self
@@ -173,19 +182,25 @@ class _RecordedNode:
             if before.get(name) != value or (is_new_term and "vot" in name.lower())
         }
         if shown:
-            details.append(f"now {_assignments(shown)}")
+            details.append(f"now {assignments(shown)}")
         if isinstance(given, Timeout) and not requested:
             text = f"{self._trial.steps[-1].text}, without any effect"
             self._trial.amend(text=text, notable=True)
-        if view is not None and (state := self._state_of(view)) != self._state:
-            self._state = state
-            self._trial.amend(state=state)
+        self._record_view(view)
         self._trial.amend(details=tuple(details))
         return requested
 
     def summary(self) -> list[str]:
         lines = [f"timer {name!r} {state}" for name, state in self._timers.items()][:MAX_ITEMS]
-        return [*lines, _assignments(self._variables)] if self._variables else lines
+        return [*lines, assignments(self._variables)] if self._variables else lines
+
+    def _describe_boot(self, setup: Setup) -> str:
+        return f"boots, records on its disk: {sum(map(len, setup.files.values()))}"
+
+    def _record_view(self, view: View | None) -> None:
+        if view is not None and (state := self._state_of(view)) != self._state:
+            self._state = state
+            self._trial.amend(state=state)
 
     def _record_input(self, given: Input) -> None:
         trial, member = self._trial, self._name
@@ -194,6 +209,8 @@ class _RecordedNode:
             case Message(_, data):
                 number, _ = trial.messages.get(id(data), (None, b""))
                 trial.add(member, self._describe(data), received=number)
+            case PeerLost(peer):
+                trial.add(member, f"its connection with {peer} breaks")
             case Timeout(name):
                 self.expiries[name] = len(trial.steps)
                 role = f", as {self._state.role}," if self._state else ""
@@ -203,8 +220,9 @@ class _RecordedNode:
                 self.durable = count
                 trial.add(member, f"the disk confirms save {count}")
             case Request():
-                text = _describe_command(given.command)
-                self._requests[given.id] = given.command, f"{text}, asked at {time}"
+                command = replace(given.command, client=given.command.client % ID_STEP)
+                text = _describe_command(command)
+                self._requests[given.id] = command, f"{text}, asked at {time}"
                 trial.add(member, f"request: {text}")
             case Stop():
                 trial.add(member, "is asked to stop")
@@ -267,21 +285,46 @@ class _RecordedNode:
         return text if len(text) <= MAX_TEXT else text[: MAX_TEXT - 1] + "…"
 
 
-def describe_message(data: bytes) -> str:
-    """Describe a message by its fields if it is a JSON object, else by its bytes."""
-    with suppress(ValueError, RecursionError):
-        fields = json.loads(data)
-        if isinstance(fields, dict):
-            kind = fields.pop("kind", None) or fields.pop("type", "")
-            values = {name: _describe_field(value) for name, value in fields.items()}
-            return f"{kind} {_assignments(values)}".strip()
-    return repr(data[:MAX_TEXT])
+class _RecordedProgram(_RecordedNode):
+    """One boot of a program. Its steps show its log, and not the work of its operating system."""
 
+    _node: HostedNode
 
-def _describe_field(value: object) -> str:
-    if isinstance(value, list) and len(value) > 1:
-        return f"[{_short_repr.repr(value[0])} and {len(value) - 1} more]"
-    return _short_repr.repr(value)
+    def step(self, given: Input, now: int) -> list[Effect]:
+        trial = self._trial
+        if isinstance(given, Timeout | Saved):
+            trial.add(self._name, "wakes" if isinstance(given, Timeout) else "fsync returns")
+        else:
+            self._record_input(given)
+        try:
+            requested = list(self._node.step(given, now))
+        finally:
+            lines = self._node.log_lines
+            log = [f"log: {line:.{2 * MAX_TEXT}}" for line in lines[:MAX_LINES]]
+            log += [f"and {len(lines) - MAX_LINES} more lines"] * (len(lines) > MAX_LINES)
+            trial.amend(details=tuple(log), notable=trial.steps[-1].notable or bool(log))
+        self._record_effects(requested)
+        self.durable = self.saves
+        log += ["refuses a command" for effect in requested if isinstance(effect, NotLeader)]
+        sent = tuple(message for message in trial.steps[-1].sent if message.text)
+        trial.amend(sent=sent, details=tuple(log))
+        self._record_view(self.view() if self.view else None)
+        step = trial.steps[-1]
+        has_effect = step.sent or step.state or step.notable or step.details
+        if not has_effect and (not step.text or isinstance(given, Timeout | Saved)):
+            trial.steps.pop()
+        elif isinstance(given, Message) and not self._describe(given.data):
+            trial.amend(text=f"wakes{step.text}", received=None)
+        return requested
+
+    def summary(self) -> list[str]:
+        return []
+
+    def _describe_boot(self, setup: Setup) -> str:
+        return "starts"
+
+    def _durability_note(self, durable: bool) -> str:
+        return ""
 
 
 def _describe_command(command: Command) -> str:
@@ -301,12 +344,8 @@ def _variables(node: object, depth: int = 1) -> dict[str, str]:
         elif isinstance(value, int | str | None):
             found[name] = reprlib.repr(value)
         elif isinstance(value, set | dict) and len(value) <= MAX_ITEMS:
-            found[name] = _short_repr.repr(value)
+            found[name] = short_repr(value)
         elif depth and not isinstance(value, Random | Registers):
             inner = _variables(value, depth - 1)
             found |= {f"{name}.{part}": text for part, text in inner.items()}
     return found
-
-
-def _assignments(values: Mapping[str, str]) -> str:
-    return " ".join(f"{name}={value}" for name, value in values.items())

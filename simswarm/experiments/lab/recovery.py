@@ -82,6 +82,9 @@ class LabRecovery:
         raise InvariantViolated(CATCH_UP, message)
 
     def _order(self, op: str) -> Order:
+        """Return an order for a random register; another change if clients don't use this one."""
+        if (ops := self._clients.plan.ops) and op not in ops:
+            op = WRITE if WRITE in ops else APPEND
         return Order(op, self._entropy.choice(self._keys))
 
     def _serve(self, orders: list[Order]) -> None:

@@ -5,7 +5,8 @@
     at last   the history is judged
 
 Verdicts are those of our own hunts (`held`, `violated`, `not recoverable`, `unknown`), and
-`unchecked`: only safety was promised, and no answered read followed an acknowledged write.
+`unchecked`: no answered read followed an acknowledged write although nothing was violated, or the
+violation of an ignored invariant has ended the run.
 
 Invariants:
     I1. Equal plans give equal outcomes, digests included, if equal inputs lead to equal effects.
@@ -16,9 +17,12 @@ Not here: many runs (`search.py`), hunts of our own Raft (`experiments/hunt/raft
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
-from typing import Literal, get_args
+import dataclasses
+import math
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import contextmanager, nullcontext
+from functools import partial
+from typing import Literal, NamedTuple, get_args
 
 from simswarm.check.history import Operation
 from simswarm.experiments.hunt.raft.clients import check_linearizable
@@ -28,13 +32,16 @@ from simswarm.experiments.hunt.raft.nemesis import Nemesis
 from simswarm.experiments.hunt.raft.plan import Plan
 from simswarm.experiments.hunt.raft.recovery import RECOVERY_TIMEOUTS, STREAM_RECOVERY, check_stable
 from simswarm.experiments.hunt.raft.run import HELD, LOSSY, NOT_RECOVERABLE, UNKNOWN, Outcome, Trial
-from simswarm.experiments.lab.adapter import NodeBooter
+from simswarm.experiments.lab.adapter import NO_EXCEPTION, NodeBooter
+from simswarm.experiments.lab.assumptions import require_choice
 from simswarm.experiments.lab.clients import LabClients
-from simswarm.experiments.lab.hangs import watch_steps
+from simswarm.experiments.lab.hangs import HANGS, watch_steps
+from simswarm.experiments.lab.hashseed import own_hash_seed, play_elsewhere
+from simswarm.experiments.lab.hosting import Group, Hosted, NodeKind, defaults_of
 from simswarm.experiments.lab.recovery import LIVENESS, LabRecovery
 from simswarm.experiments.lab.sharing import SharingChecker
-from simswarm.experiments.lab.vocabulary import MakeNode
-from simswarm.experiments.lab.watching import LabInspector, ViewChecker
+from simswarm.experiments.lab.vocabulary import MakeNode, Node, Setup
+from simswarm.experiments.lab.watching import ENDLESS, LabInspector, ViewChecker
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import MILLISECOND
@@ -46,9 +53,51 @@ Promises = Literal["all", "safety"]
 UNCHECKED = "unchecked"
 CLIENTS_TOLD_APART = 9
 """Pieces end in `CLIENT.NUMBER `: with one digit for the client none is part of another."""
+ONCE, KEPT, LINEARIZABLE = "exactly once", "nothing acknowledged is lost", "linearizable"
+UNSHARED = "members share no state"
+INVARIANTS = (
+    *(NO_EXCEPTION, HANGS, ENDLESS, "answers", "valid replies", ONCE, KEPT, LINEARIZABLE, UNSHARED),
+    *(*LIVENESS, "views show commits", "a stable leader"),
+    *("election safety", "log matching", "leader completeness", "state machine safety"),
+    *("terms and commits never decrease", "commits need a current-term entry"),
+    "committed entries are durable",
+)
 
 
-def judge(history: Sequence[Operation], clients: int) -> bool:
+class Subject(NamedTuple):
+    """A user's node, and the checks that apply to it."""
+
+    node: NodeKind
+    promises: Promises = "all"
+    ignore: tuple[str, ...] = ()
+
+    @property
+    def name(self) -> str:
+        """The name of the node's class, or the call that has made the node."""
+        return getattr(self.node, "__qualname__", repr(self.node))
+
+    def play(self, plan: Plan, meanwhile: Callable[[], None] | None = None) -> Outcome:
+        """Run a plan. `meanwhile` is called now and then, and may end the run by an exception."""
+        trial = LabTrial(self, plan)
+        trial.watch.meanwhile = meanwhile
+        return trial.outcome()
+
+
+def subject_of(node: NodeKind, promises: Promises, ignore: str | Collection[str]) -> Subject:
+    """Return a user's arguments as a subject.
+
+    Raises:
+        InvalidSpec: there is no such promise or invariant.
+    """
+    if promises not in get_args(Promises):
+        raise InvalidSpec(f"lab: promises is 'all' or 'safety', not {promises!r}")
+    names = (ignore,) if isinstance(ignore, str) else tuple(ignore)
+    for name in names:
+        require_choice("an ignored invariant", name, INVARIANTS)
+    return Subject(node, promises, names)
+
+
+def judge(history: Sequence[Operation], clients: int, ignore: Collection[str] = ()) -> bool:
     """True if a history is known to be right; False: the search took too long.
 
     Raises:
@@ -57,10 +106,10 @@ def judge(history: Sequence[Operation], clients: int) -> bool:
     for key in dict.fromkeys(operation.key for operation in history):
         of_key = [one for one in history if one.key == key]
         _fitting(of_key)
-        if clients <= CLIENTS_TOLD_APART:
-            _once(of_key)
-            _kept(of_key)
-    return check_linearizable(history)
+        for invariant, check in ((ONCE, _once), (KEPT, _kept)):
+            if clients <= CLIENTS_TOLD_APART and invariant not in ignore:
+                check(of_key)
+    return LINEARIZABLE in ignore or check_linearizable(history)
 
 
 def _fitting(history: Sequence[Operation]) -> None:
@@ -90,7 +139,7 @@ def _once(history: Sequence[Operation]) -> None:
             if (read.output or "").count(piece.input) > 1:
                 message = f"client {read.client} read {read.output!r}: the append of "
                 message += f"{piece.input!r} took effect twice"
-                raise InvariantViolated("exactly once", message, read)
+                raise InvariantViolated(ONCE, message, read)
 
 
 def _kept(history: Sequence[Operation]) -> None:
@@ -98,22 +147,23 @@ def _kept(history: Sequence[Operation]) -> None:
     for done in history:
         if done.op not in (APPEND, WRITE) or done.end is None:
             continue
+        starts = (other.start for other in history if _may_overwrite(other, done))
+        overwritten = min(starts, default=math.inf)
         for read in reads:
             if read.start <= done.end or done.input in (read.output or ""):
                 continue
-            if not any(_may_hide(other, done, read) for other in history):
+            if read.end is not None and read.end < overwritten:
                 message = f"the {done.op} of {done.input!r} was acknowledged to client "
                 message += f"{done.client}, and is not in what was read later: {read.output!r}"
-                raise InvariantViolated("nothing acknowledged is lost", message, read)
+                raise InvariantViolated(KEPT, message, read)
 
 
-def _may_hide(other: Operation, done: Operation, read: Operation) -> bool:
-    """True if another operation may have overwritten one before a read."""
+def _may_overwrite(other: Operation, done: Operation) -> bool:
+    """True if another operation may take effect after one, and overwrite it."""
     refused = other.op == CAS and other.end is not None and other.output is False
     if other is done or other.op not in (WRITE, CAS) or refused:
         return False
-    assert read.end is not None
-    return other.start <= read.end and (other.end is None or other.end >= done.start)
+    return other.end is None or other.end >= done.start
 
 
 def _reads(history: Sequence[Operation]) -> list[Operation]:
@@ -140,7 +190,13 @@ STABLE_TIMEOUTS = 8
 
 
 def play(
-    node: MakeNode, plan: Plan, *, keep_trace: bool = False, promises: Promises = "all"
+    node: NodeKind,
+    plan: Plan,
+    *,
+    keep_trace: bool = False,
+    promises: Promises = "all",
+    ignore: str | Collection[str] = (),
+    hash_seed: int | None = None,
 ) -> Outcome:
     """Run a plan on a user's nodes.
 
@@ -149,14 +205,17 @@ def play(
         plan: Who takes part and what happens; `hunt` draws many.
         keep_trace: Keep the records of faults, for a story.
         promises: `safety` doesn't require that the group recovers from a fault.
+        ignore: Invariants that aren't checked.
+        hash_seed: The `PYTHONHASHSEED` of the run. If this process has another, a new one runs it.
 
     Raises:
         InvalidSpec: the plan can't be played, or your node asks for what there is not.
     """
-    plan.validate()
-    if promises not in get_args(Promises):
-        raise InvalidSpec(f"lab: promises is 'all' or 'safety', not {promises!r}")
-    return LabTrial(node, plan, promises).outcome(keep_trace=keep_trace)
+    subject = subject_of(node, promises, ignore)
+    if hash_seed is None or hash_seed == own_hash_seed():
+        return LabTrial(subject, plan).outcome(keep_trace=keep_trace)
+    again = partial(play, node, plan, keep_trace=keep_trace, promises=promises, ignore=ignore)
+    return play_elsewhere(again, getattr(node, "__module__", ""), hash_seed)
 
 
 def _step_limit(plan: Plan) -> int:
@@ -178,26 +237,54 @@ class LabTrial(Trial):
 
     clients: LabClients
 
-    def __init__(self, node: MakeNode, plan: Plan, promises: Promises) -> None:
-        super().__init__(plan, NodeBooter(node, plan).boot)
-        self._promises = promises
+    def __init__(self, subject: Subject, plan: Plan) -> None:
+        node, self._promises, self._ignore = subject
+        plan.validate()
+        if not plan.ops:
+            plan = defaults_of(node).clients.restrict(plan)
+        transport = "datagram" if isinstance(node, Hosted) else plan.transport
+        super().__init__(plan, NodeBooter(self.boot, plan, transport).boot)
+        self.group: Group | None = None
+        self._make: MakeNode
+        if isinstance(node, Hosted):
+            self.group = node.lab_group(self.world, plan)
+            self._make = self.group.boot
+        else:
+            self._make = node
         self._is_stalled = False
         """True if the group didn't recover, and hadn't promised to."""
         self._writes_before_recovery = 0
         world = self.world
-        self.watch = ViewChecker(world, _step_limit(plan))
-        self.inspector = LabInspector()
+        self.watch = ViewChecker(world, _step_limit(plan), self._ignore)
+        self.inspector = LabInspector(self.group)
         self.nemesis = Nemesis(world, plan, self.inspector)
         self._sharing = SharingChecker()
-        world.observers.extend((self.watch, self._sharing, self.nemesis))
+        world.observers.extend((self.watch, self.nemesis))
+        if UNSHARED not in self._ignore:
+            world.observers.append(self._sharing)
         members = tuple(Member(n, name, name) for n, name in enumerate(plan.names, 1))
         for name in plan.names:
             world.add(NodeConfig(name, name, NodeRole.MANAGER, (), members))
         self.clients = LabClients(world, plan, Entropy(plan.seed, "/clients"))
 
+    def boot(self, setup: Setup) -> Node:
+        """Create a member."""
+        return self._make(setup)
+
+    def outcome(self, *, keep_trace: bool = False) -> Outcome:
+        """Play the plan to its end, or to the first violation."""
+        outcome = super().outcome(keep_trace=keep_trace)
+        if outcome.invariant in self._ignore:  # the run couldn't go on
+            outcome = dataclasses.replace(outcome, verdict=UNCHECKED, invariant="", message="")
+        if self.group is None:
+            return outcome
+        exceptions, shared = dict(self.group.exceptions), self.group.shared_packages
+        return dataclasses.replace(outcome, exceptions=exceptions, shared_packages=shared)
+
     def play(self) -> str:
         """Run the phase with faults, then the recovery of a majority; return the verdict."""
-        with watch_steps(lambda: self.world.steps):
+        running = self.group.running() if self.group else nullcontext()
+        with watch_steps(lambda: self.world.steps), running:
             verdict = self._run()
         if not self._judge():
             return UNKNOWN
@@ -215,11 +302,11 @@ class LabTrial(Trial):
             return NOT_RECOVERABLE
         self.clients.reachable = core  # or a member that is cut off could serve in its place
         recovery = LabRecovery(self.clients, self.watch, core)
-        with self._unless_safety_only():
+        with self._unless_excused():
             recovery.serve_clients()
             if self.watch.counters["views"]:
                 recovery.catch_up()
-        if plan.stable and self._promises == "all":
+        if plan.stable and self._promises == "all" and "a stable leader" not in self._ignore:
             self.nemesis.drop_delayed_messages()
             # without views nobody knows the leader
             leads = self._leads if self.watch.counters["views"] else lambda: ("", 0)
@@ -237,12 +324,14 @@ class LabTrial(Trial):
         return self._promises == "safety" and _has_faults(self.plan)
 
     @contextmanager
-    def _unless_safety_only(self) -> Iterator[None]:
-        """Ignore a lack of progress after a fault, if only safety is promised."""
+    def _unless_excused(self) -> Iterator[None]:
+        """Allow a stall if progress is ignored, or after a fault if only safety is promised."""
         try:
             yield
         except InvariantViolated as violation:
-            if not self._may_stall or violation.invariant not in LIVENESS:
+            name = violation.invariant
+            is_ignored = name in self._ignore and name in (*LIVENESS, "views show commits")
+            if not is_ignored and not (self._may_stall and name in LIVENESS):
                 raise
             self._is_stalled = True
 
@@ -266,7 +355,7 @@ class LabTrial(Trial):
 
     def _judge(self) -> bool:
         self.clients.give_up()
-        return judge(self.clients.history, self.plan.clients)
+        return judge(self.clients.history, self.plan.clients, self._ignore)
 
     def _leads(self) -> tuple[str, int]:
         name = self.inspector.leader(self.world)

@@ -1,4 +1,4 @@
-"""Tests a user's node with the fault plans of many seeds, and shrinks the first failing plan.
+"""Tests a user's node with the fault plans of many seeds, and shrinks failing plans.
 
     seed ──> plan ──> play ──violated──> shrink ──> the smallest plan ──> Report
 
@@ -12,118 +12,262 @@ Not here: a single run (`run.py`), the text of a report (`report.py`).
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+import math
+import sys
+import time
+from collections.abc import Callable, Collection, Iterable, Sequence
+from contextlib import suppress
+from functools import cache
+from itertools import count
 
 from simswarm.experiments.hunt.raft.plan import Plan
 from simswarm.experiments.hunt.raft.run import HELD, Outcome
 from simswarm.experiments.hunt.raft.simplifications import plan_shrinker
 from simswarm.experiments.hunt.shrinker import BUDGET
+from simswarm.experiments.lab.adapter import NO_EXCEPTION
+from simswarm.experiments.lab.assumptions import Assumes, Clients, with_defaults
+from simswarm.experiments.lab.finding import Finding
 from simswarm.experiments.lab.hangs import HANGS
+from simswarm.experiments.lab.hosting import Hosted, NodeKind, defaults_of
 from simswarm.experiments.lab.planning import (
-    MAX_ELECTION_TIMEOUT,
     PlanOptions,
     plan_for_seed,
     postponed,
     without_faults,
 )
 from simswarm.experiments.lab.recorder import MAX_STEPS, record
-from simswarm.experiments.lab.report import Counterexample, Report
-from simswarm.experiments.lab.run import Promises, play
-from simswarm.experiments.lab.vocabulary import MakeNode
+from simswarm.experiments.lab.report import Report
+from simswarm.experiments.lab.run import Promises, Subject, subject_of
+from simswarm.experiments.lab.tracebacks import kind_of_exception
 from simswarm.experiments.lab.watching import ENDLESS
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
-from simswarm.swarm.base.time import MILLISECOND
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, parse_duration
 from simswarm.swarm.base.values import replace
 
 MAX_DELAY = 3_000_000
 """Milliseconds by which faults can be postponed: those of a plan end within an hour."""
+SEEDS = 200
+SEARCH_SHARE = 2 / 3
+"""The share of the CPU time after which a hunt with findings begins to shrink them."""
+PROGRESS_SECONDS = 5.0
+AFTER_POWER_LOSS = ", after a power loss"
+
+
+class _OutOfTime(Exception):
+    """The CPU time for this part of a hunt is over."""
+
+
+class _Runner:
+    """Runs plans until a limit of CPU time, and tells the progress meanwhile."""
+
+    def __init__(self, subject: Subject, progress: Callable[[str], None] | None) -> None:
+        self.subject, self._progress = subject, progress
+        self.deadline = math.inf
+        """A time of `time.process_time`."""
+        self.activity = ""
+        self._told = time.monotonic()
+
+    def play(self, plan: Plan) -> Outcome:
+        self.meanwhile()
+        return self.subject.play(plan, self.meanwhile)
+
+    def meanwhile(self) -> None:
+        if time.process_time() > self.deadline:
+            raise _OutOfTime
+        if self._progress and time.monotonic() > self._told + PROGRESS_SECONDS:
+            self._told = time.monotonic()
+            self._progress(f"{self.subject.name}: {self.activity}")
+
+
+def _to_stderr(line: str) -> None:
+    print(line, file=sys.stderr, flush=True)
 
 
 def hunt(
-    node: MakeNode,
+    node: NodeKind,
     *,
     members: int | Sequence[int] = 3,
-    seeds: int | Iterable[int] = 200,
+    seeds: int | Iterable[int] | None = None,
     profile: str = "swarm",
-    max_election_timeout: int = MAX_ELECTION_TIMEOUT,
+    max_election_timeout: int | str | None = None,
+    assumes: Assumes | None = None,
+    clients: Clients | None = None,
     stable_leader: bool = False,
-    budget: int = BUDGET,
     promises: Promises = "all",
+    ignore: str | Collection[str] = (),
+    keep_going: bool = False,
+    cpu: float | str | None = None,
+    budget: int = BUDGET,
     step_budget: int | None = None,
+    progress: Callable[[str], None] | None = _to_stderr,
 ) -> Report:
-    """Search for a run in which a user's node violates an invariant.
+    """Search for runs in which a user's node violates an invariant.
 
     Args:
-        node: Creates a member from a `Setup`; usually the node's class.
+        node: A node's class, a subclass of `Process`, or the result of `program` or `maelstrom`.
         members: Number of members, or several: `range(1, 6)`. A failing plan shrinks only to these.
-        seeds: Number of seeds, or the seeds themselves; each gives one plan.
+        seeds: Number of seeds, or the seeds themselves; by default 200, or no limit with `cpu`.
         profile: The possible kinds of faults: `swarm` (all), `process`, `network`, `disk`,
             `clock`, `churn`, `calm` (none).
-        max_election_timeout: The node's longest election timeout in milliseconds. Time limits and
-            the clients' pace are proportional to it.
+        max_election_timeout: The node's longest election timeout, in milliseconds or as `"1.4s"`;
+            by default 400. Time limits and the clients' pace are proportional to it.
+        assumes: The faults that the node has to survive.
+        clients: The commands that it supports, and their number.
         stable_leader: True if a leader must also stay while isolated members keep campaigning.
-        budget: Maximum number of runs for shrinking a failing plan.
         promises: `safety` doesn't require that the group recovers from its faults.
+        ignore: Invariants that aren't checked, so that they don't hide others.
+        keep_going: Go on after a violation, and return a finding for each kind.
+        cpu: This process's CPU time for searching and shrinking, in seconds or as `"2m"`.
+        budget: Maximum number of runs for shrinking a failing plan.
         step_budget: Shrink with fewer runs if they would take more steps than this, supposing
             that each is as long as the failing one.
+        progress: Gets a line every five seconds; by default it goes to stderr.
 
-    Returns:
-        A report; `report.check()` raises an error unless it has held.
+    Raises:
+        InvalidSpec: an argument is wrong, or a program uses something that isn't simulated.
     """
     sizes = [members] if isinstance(members, int) else list(members)
     if not sizes or min(sizes) < 1:
         raise InvalidSpec(f"lab: a group has at least one member, found members={members!r}")
+    options = _options(node, max_election_timeout, assumes, clients)
+    options = options._replace(members=max(sizes), profile=profile, stable_leader=stable_leader)
+    runner = _Runner(subject_of(node, promises, ignore), progress)
+    seconds = math.inf if cpu is None else _duration("cpu", cpu, SECOND) / SECOND
+    end = time.process_time() + seconds
+    if seeds is None:
+        seeds = SEEDS if cpu is None else count()
     chosen = range(seeds) if isinstance(seeds, int) else seeds
-    report = Report(getattr(node, "__qualname__", repr(node)), members, profile, promises=promises)
-    for seed in chosen:
-        size = Entropy(seed, "/size").choice(sizes)
-        plan = plan_for_seed(seed, PlanOptions(size, profile, max_election_timeout, stable_leader))
-        plan, outcome = _play_while_serving(node, plan, promises)
-        report.add(outcome)
-        if outcome.violated:
-            if step_budget is not None:
-                budget = min(budget, step_budget // max(outcome.steps, 1))
-            report.counterexample = shrink(
-                node, plan, outcome, budget=budget, promises=promises, sizes=sizes
-            )
-            report.counterexample.seed = seed
-            break
-    if not report.runs:
+    report = Report(runner.subject, options)
+    try:
+        _search(runner, report, chosen, sizes, seconds, keep_going=keep_going)
+        for number, finding in enumerate(report.findings):
+            now = time.process_time()
+            runner.deadline = now + (end - now) / (len(report.findings) - number)
+            runs = budget if step_budget is None else step_budget // max(finding.outcome.steps, 1)
+            _shrink(runner, finding, min(budget, runs), sizes, options.assumes)
+    except KeyboardInterrupt as interrupt:
+        for finding in report.findings:
+            interrupt.add_note(f"found so far, at seed {finding.seed}: {finding.kind}")
+        raise
+    if not report.runs and not report.is_out_of_time:
         raise InvalidSpec(f"lab: a hunt needs at least one seed, found seeds={seeds!r}")
     return report
 
 
-def _play_while_serving(node: MakeNode, plan: Plan, promises: Promises) -> tuple[Plan, Outcome]:
+def _options(
+    node: NodeKind, timeout: int | str | None, assumes: Assumes | None, clients: Clients | None
+) -> PlanOptions:
+    """Return a user's settings, with the defaults of this kind of node."""
+    defaults = defaults_of(node)
+    timeout = defaults.max_election_timeout if timeout is None else timeout
+    return PlanOptions(
+        max_election_timeout=_duration("max_election_timeout", timeout, MILLISECOND) // MILLISECOND,
+        assumes=with_defaults(assumes, defaults.assumes),
+        clients=with_defaults(clients, defaults.clients),
+    )
+
+
+def _duration(name: str, value: float | str, unit: Duration) -> Duration:
+    """Return a duration that is a text with its unit, or a number of `unit`."""
+    with suppress(ValueError, TypeError, OverflowError):
+        duration = parse_duration(value) if isinstance(value, str) else round(value * unit)
+        if duration > 0:
+            return duration
+    raise InvalidSpec(f"lab: {name} is a duration such as '1500ms' or '2m', not {value!r}")
+
+
+def _search(
+    runner: _Runner,
+    report: Report,
+    seeds: Iterable[int],
+    sizes: Sequence[int],
+    seconds: float,
+    *,
+    keep_going: bool,
+) -> None:
+    """Add the runs of these seeds to a report, and the shortest failing run of each kind."""
+    began = time.process_time()
+    found: dict[str, Finding] = {}
+    try:
+        for seed in seeds:
+            runner.deadline = began + seconds * (SEARCH_SHARE if found else 1)
+            counts = "; ".join(f"{one.count} × {kind}" for kind, one in found.items())
+            runner.activity = f"run {report.runs + 1}; {counts or 'nothing found so far'}"
+            options = report.options._replace(members=Entropy(seed, "/size").choice(sizes))
+            plan, outcome = _play_while_serving(runner, plan_for_seed(seed, options))
+            report.add(outcome)
+            if not outcome.violated:
+                continue
+            new = _classify(runner.subject, plan, outcome)
+            new.seed, new.run = seed, report.runs
+            if old := found.get(new.kind):
+                new = min(old, new, key=lambda one: one.outcome.steps)
+                new.count = old.count + 1
+            found[new.kind] = new
+            report.findings = list(found.values())
+            if not keep_going:
+                return
+    except _OutOfTime:
+        report.is_out_of_time = True
+
+
+def _kind(outcome: Outcome) -> str:
+    if outcome.invariant == NO_EXCEPTION:
+        return f"{NO_EXCEPTION}: {kind_of_exception(outcome.message.partition(': ')[2])}"
+    return outcome.invariant
+
+
+def _classify(subject: Subject, plan: Plan, outcome: Outcome) -> Finding:
+    """Return the finding of a failing run.
+
+    A program that never syncs fails after most power losses, which would hide its other bugs. So
+    its plan is tried with kills in their place, and counts as another kind if it needs them.
+    """
+    kills = Assumes(crash="kill").restrict(plan)
+    if (
+        not isinstance(subject.node, Hosted)
+        or kills == plan
+        or outcome.invariant in (HANGS, ENDLESS)
+    ):
+        return Finding(subject, _kind(outcome), plan, plan, outcome)
+    if (killed := subject.play(kills)).violated:
+        return Finding(subject, _kind(killed), kills, kills, killed)
+    return Finding(subject, _kind(outcome) + AFTER_POWER_LOSS, plan, plan, outcome)
+
+
+def _play_while_serving(runner: _Runner, plan: Plan) -> tuple[Plan, Outcome]:
     """Run a plan so that its faults meet a node that serves; return the run that counts.
 
     A node that acknowledges nothing has nothing to lose. If it has served too little, it must serve
     without faults, and then the faults are repeated from the time at which it has done so.
     """
-    outcome = play(node, plan, promises=promises)
+    outcome = runner.play(plan)
     has_written = outcome.counters["writes before the recovery"] > 0
     has_recovered = outcome.verdict == HELD and not outcome.counters["stalled runs"]
     if outcome.violated or (has_written and has_recovered):
         return plan, outcome
     calm = without_faults(plan)
-    serving = play(node, calm, promises=promises)
+    serving = runner.play(calm)
     if serving.violated:
         return calm, serving
     if has_written and outcome.verdict == HELD:
         return plan, outcome
     later = postponed(plan, min(serving.at // MILLISECOND, MAX_DELAY))
-    return later, play(node, later, promises=promises)
+    return later, runner.play(later)
 
 
 def shrink(
-    node: MakeNode,
+    node: NodeKind,
     plan: Plan,
     outcome: Outcome,
     *,
     budget: int = BUDGET,
     promises: Promises = "all",
     sizes: Sequence[int] = (),
-) -> Counterexample:
+    assumes: Assumes | None = None,
+    ignore: str | Collection[str] = (),
+) -> Finding:
     """Remove from a plan everything that its violation doesn't need.
 
     The group keeps its size, unless `sizes` allows smaller ones.
@@ -133,37 +277,63 @@ def shrink(
     """
     if not outcome.violated:
         raise InvalidSpec("lab: this plan violated nothing, so it can't be shrunk")
+    subject = subject_of(node, promises, ignore)
+    finding = Finding(subject, _kind(outcome), plan, plan, outcome)
+    assumes = with_defaults(assumes, defaults_of(node).assumes)
+    _shrink(_Runner(subject, _to_stderr), finding, budget, sizes, assumes)
+    return finding
 
-    def paced(smaller: Plan) -> Plan:
-        """Undo simplifications that suit only a node with the default timeouts."""
-        think = max(smaller.think, min(plan.think, plan.tick))
-        return replace(smaller, tick=plan.tick, election_ticks=plan.election_ticks, think=think)
 
-    def again_with(smaller: Plan) -> Outcome:
-        return play(node, paced(smaller), promises=promises)
+def _shrink(
+    runner: _Runner, finding: Finding, budget: int, sizes: Sequence[int], assumes: Assumes
+) -> None:
+    """Replace a finding's plan by the smallest one, and record its steps."""
+    subject, plan, outcome = finding.subject, finding.plan, finding.outcome
+    runner.activity = f"shrinking: {finding.kind}"
+
+    def suited(smaller: Plan) -> Plan:
+        """Undo simplifications that suit only a node with the default settings."""
+        return replace(
+            assumes.restrict(smaller),
+            tick=plan.tick,
+            election_ticks=plan.election_ticks,
+            think=max(smaller.think, min(plan.think, plan.tick)),
+            ops=plan.ops,
+            retry=plan.retry,
+        )
+
+    @cache
+    def play(smaller: Plan) -> Outcome:
+        result = runner.play(smaller)
+        return result if _kind(result) == _kind(outcome) else Outcome(HELD)
 
     if outcome.invariant == HANGS:  # every further run would take as long
-        return Counterexample(plan, plan, outcome, ())
+        return
     if outcome.invariant == ENDLESS:
         shorter = replace(plan, max_steps=min(outcome.steps, MAX_STEPS))
-        return Counterexample(
-            plan, plan, outcome, (), transcript=record(node, shorter, promises)[1]
-        )
-    again = play(node, plan, promises=promises)
-    if (again.digest, again.invariant) != (outcome.digest, outcome.invariant):
-        return Counterexample(plan, plan, outcome, (), is_deterministic=False)
-    if outcome.at == 0:  # it fails while booting, which rarely needs a fault
-        calm = paced(Plan(seed=plan.seed, members=plan.members))
-        last, transcript = record(node, calm, promises)
-        if (last.invariant, last.at) == (outcome.invariant, 0):
-            return Counterexample(plan, calm, last, (), transcript=transcript)
-        budget = min(budget, 1)
+        finding.transcript = record(subject, shorter)[1]
+        return
     shrinker = plan_shrinker(
-        plan, outcome, budget=budget, play=again_with, sizes=(plan.members, *sizes)
+        plan,
+        outcome,
+        budget=budget,
+        play=lambda one: play(suited(one)),
+        sizes=(plan.members, *sizes),
     )
-    small = paced(shrinker.shrink())
-    necessary = () if shrinker.is_over else shrinker.necessary()
-    last, transcript = record(node, small, promises)
-    if last.invariant != outcome.invariant:
-        return Counterexample(plan, plan, outcome, (), is_deterministic=False)
-    return Counterexample(plan, small, last, necessary, transcript=transcript)
+    with suppress(_OutOfTime):
+        again = runner.play(plan)
+        if (again.digest, again.invariant) != (outcome.digest, outcome.invariant):
+            finding.is_deterministic = False
+            return
+        calm = Plan(seed=plan.seed, members=plan.members)
+        if outcome.at:
+            shrinker.shrink()
+            finding.necessary = () if shrinker.is_over else shrinker.necessary()
+        elif play(suited(calm)).violated:  # it fails while booting, which rarely needs a fault
+            shrinker.best = calm
+    small = plan if shrinker.best == plan else suited(shrinker.best)
+    runner.deadline, runner.activity = math.inf, f"recording: {finding.kind}"
+    last, transcript = record(subject, small, runner.meanwhile)
+    finding.is_deterministic = last.invariant == outcome.invariant
+    if finding.is_deterministic:
+        finding.plan, finding.outcome, finding.transcript = small, last, transcript

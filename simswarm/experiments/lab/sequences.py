@@ -51,7 +51,10 @@ def _restarted_voters(c: PlanChooser) -> Plan:
         # without `view()` a vote may go unnoticed, so the second crash makes sure
         faults += [CrashOnEvent(0, name, "vote", "unsynced", timeout)]
         faults += [Crash(elected, name, "unsynced", timeout)]
-    return _with(replace(c.plan, transport="datagram", clients=c.number(0, 1)), end, faults)
+    plan = replace(c.plan, transport="datagram", clients=0)
+    if c.number(0, 1):  # without a view, only the clients of both leaders can notice
+        plan = replace(plan, clients=4, think=timeout // 2, core=plan.majority)
+    return _with(plan, end, faults)
 
 
 def _late_votes(c: PlanChooser) -> Plan:

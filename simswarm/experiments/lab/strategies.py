@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import partial
 
 from simswarm.experiments.hunt.raft.draw import draw_plan
 from simswarm.experiments.hunt.raft.plan import Plan
-from simswarm.experiments.lab.planning import MAX_ELECTION_TIMEOUT, PlanOptions, fit
+from simswarm.experiments.lab.assumptions import Assumes, Clients
+from simswarm.experiments.lab.hosting import MAX_ELECTION_TIMEOUT
+from simswarm.experiments.lab.planning import PlanOptions, fit, tailored
 from simswarm.swarm.base.extras import needed_by
 
 with needed_by("simswarm.lab.plans"):
@@ -26,7 +27,16 @@ def plans(
     profile: str = "swarm",
     max_election_timeout: int = MAX_ELECTION_TIMEOUT,
     stable_leader: bool = False,
+    assumes: Assumes | None = None,
+    clients: Clients | None = None,
 ) -> st.SearchStrategy[Plan]:
     """Return a hypothesis strategy for plans: `@given(lab.plans(members=3))`."""
-    options = PlanOptions(members, profile, max_election_timeout, stable_leader)
-    return hunt_plans(profile).map(partial(fit, options=options))
+    options = PlanOptions(
+        members,
+        profile,
+        max_election_timeout,
+        stable_leader,
+        assumes or Assumes(),
+        clients or Clients(),
+    )
+    return hunt_plans(profile).map(lambda plan: tailored(fit(plan, options), options))

@@ -66,6 +66,13 @@ class Message(Value, frozen=True):
     data: bytes
 
 
+class PeerLost(Value, frozen=True):
+    """The connection with a member has broken, and messages in it may be lost. The next `Send`
+    opens a new one. Runs with datagrams have no connections."""
+
+    peer: str
+
+
 class Timeout(Value, frozen=True):
     """A timer has expired."""
 
@@ -95,7 +102,7 @@ class Stop(Value, frozen=True):
     """Shut down cleanly."""
 
 
-Input = Start | Message | Timeout | Saved | Request | Stop
+Input = Start | Message | PeerLost | Timeout | Saved | Request | Stop
 
 
 # ── what a node asks for ─────────────────────────────────────────────────────────────────────

@@ -12,16 +12,18 @@ Source: PAPER figures 3 and 8.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
 import msgspec
 
+from simswarm.check.invariant import Invariant, Violation
 from simswarm.check.raft.safety import WAL, EntryHead, LogBegins, RaftSafety
-from simswarm.experiments.hunt.raft.found import InvariantViolated, raise_violation
+from simswarm.experiments.hunt.raft.found import InvariantViolated
 from simswarm.experiments.hunt.raft.member_inspector import MemberInspector
 from simswarm.experiments.hunt.raft.watchdog import MAX_PENDING
 from simswarm.experiments.lab.adapter import Adapter
+from simswarm.experiments.lab.hosting import Group
 from simswarm.experiments.lab.vocabulary import View
 from simswarm.swarm.base.effects import Effect, Input, Send, Write, WriteMode
 from simswarm.swarm.base.errors import InvalidSpec
@@ -30,30 +32,43 @@ from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.world import World
 
 ENDLESS = "no endless loop"
+STEPS_PER_CALL = 500
 NOTHING = View(0, False, [], 0)
 
 
 class ViewChecker:
     """Checks the views of all nodes against the rules of Raft, and that the run ends."""
 
-    def __init__(self, world: World, step_limit: int) -> None:
-        self._world, self._step_limit = world, step_limit
+    def __init__(self, world: World, step_limit: int, ignore: Collection[str]) -> None:
+        self._world, self._step_limit, self._ignore = world, step_limit, ignore
+        self.meanwhile: Callable[[], None] | None = None
+        """Called after every `STEPS_PER_CALL` steps."""
+        self._hidden: set[str] = set()
+        """Members that showed no view after their last step."""
+        self._restarted: set[str] = set()
+        """Members that have shown no view since their restart."""
+        self._has_gaps = False
+        """True if a member may have committed entries that no view has shown."""
+        self._after_gap: set[str] = set()
+        """Members whose logs begin after such entries, and so can't be compared."""
         self._safety = RaftSafety(int)
         for invariant in self._safety.invariants:
-            invariant.announce = raise_violation
+            invariant.announce = self._on_violation
         self._contents: dict[Any, bytes] = {}
         """A number for each entry, in place of its record."""
         self._seen: dict[str, View] = {}
-        self.counters = dict.fromkeys(("elections", "commits", "views", "entries replaced"), 0)
+        self.counters = dict.fromkeys(
+            ("elections", "commits", "views", "entries replaced", "logs after a gap"), 0
+        )
 
     def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
         """A member has booted."""
-        had_view = self._seen.get(host.name, NOTHING) is not NOTHING
+        if self._seen.get(host.name, NOTHING) is not NOTHING:
+            self._restarted.add(host.name)
+        self._after_gap.discard(host.name)
         self._seen[host.name] = NOTHING
         self._safety.booted(host.name, ())
         self._check_view(host)
-        if had_view:
-            self._check_majority(f"{host.name} has restarted from its disk")
 
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
         """A member has taken a step."""
@@ -61,6 +76,8 @@ class ViewChecker:
         if steps > self._step_limit or pending > MAX_PENDING:
             message = f"the run doesn't end: {steps:,} steps so far, {pending:,} events are pending"
             raise InvariantViolated(ENDLESS, f"{message}; look for a flood of messages or timers")
+        if self.meanwhile and steps % STEPS_PER_CALL == 0:
+            self.meanwhile()
         self._check_view(host)
 
     def on_record(self, record: TraceRecord) -> None:
@@ -77,42 +94,64 @@ class ViewChecker:
         """Return a member's last known term."""
         return self._seen.get(name, NOTHING).term
 
+    def _on_violation(self, invariant: Invariant, violation: Violation) -> None:
+        self._fail(invariant.name, violation.message)
+
+    def _fail(self, invariant: str, message: str) -> None:
+        if invariant not in self._ignore:
+            raise InvariantViolated(invariant, message)
+
     def _check_view(self, host: Host) -> None:
         node, name = host.node, host.name
         assert isinstance(node, Adapter)
         view = node.view()
         if view is None:
+            self._hidden.add(name)
+            self._has_gaps |= self._seen[name] is not NOTHING
             return
+        self._hidden.discard(name)
         self.counters["views"] += 1
         before = self._seen[name]
         if view.term < before.term:
-            raise InvariantViolated(
+            self._fail(
                 "terms and commits never decrease",
                 f"{name} went from term {before.term} to {view.term}",
             )
         if view.committed < before.committed:
             message = f"{name} had committed {before.committed} entries, now {view.committed}"
-            raise InvariantViolated("terms and commits never decrease", message)
+            self._fail("terms and commits never decrease", message)
         safety = self._safety
         view = self._seen[name] = view._replace(log=list(view.log))
+        if view.first > before.first and _stays_leader(before, view):
+            # it may have committed entries and compacted them in one step
+            last = before.first + len(before.log) - 1
+            self._has_gaps |= last < view.first - 1 <= view.committed
+            safety.follow(name, min(view.committed, last), view.term, leads=True)
         if view.first != before.first or view.log != before.log:
             self._follow_log(name, before, view)
         safety.follow(name, view.committed, view.term, leads=view.leads)
-        _check_counting(name, before, view)
+        self._check_counting(name, before, view)
+        if name in self._restarted:
+            self._restarted.remove(name)
+            self._check_majority(f"{name} has restarted from its disk")
         self.counters["commits"], self.counters["elections"] = safety.committed, safety.elections()
 
     def _follow_log(self, name: str, before: View, view: View) -> None:
         """Pass a change of a member's log to the checkers, as if the member had written it to a
         file."""
         safety, first, log, old = self._safety, view.first, view.log, before.log
-        if first - 1 > safety.committed:
+        if first - 1 > safety.committed and not self._has_gaps:
             message = f"{name} holds a snapshot up to {first - 1}, more than is committed"
-            raise InvariantViolated("state machine safety", message)
+            self._fail("state machine safety", message)
         grows = first == before.first and log[: len(old)] == old
         mode, new = (WriteMode.APPEND, log[len(old) :]) if grows else (WriteMode.REPLACE, log)
         entries = [_hashable(name, entry) for entry in new]
         heads: list[EntryHead | LogBegins] = []
         if not grows and first > 1:
+            self._after_gap.discard(name)
+            if first - 1 > safety.committed:
+                self._after_gap.add(name)
+                self.counters["logs after a gap"] += 1
             heads.append(LogBegins(first - 1, 0))
         index = first + len(log) - len(new)
         heads += [EntryHead(term, at) for at, (term, _) in enumerate(new, index)]
@@ -125,14 +164,32 @@ class ViewChecker:
             self.counters["entries replaced"] += len(old) - kept
             self._check_majority(f"{name} has removed entries from its log")
 
+    def _check_counting(self, name: str, before: View, view: View) -> None:
+        """Check that a leader commits by counting only entries of its own term (PAPER 5.4.2)."""
+        is_in_log = view.committed - view.first in range(len(view.log))
+        if _stays_leader(before, view) and is_in_log and view.committed > before.committed:
+            term, _ = view.log[view.committed - view.first]
+            if term != view.term:
+                self._fail(
+                    "commits need a current-term entry",
+                    f"{name} leads term {view.term} and commits entry {view.committed} of term "
+                    f"{term} by counting replicas; that is safe only for entries of its own term "
+                    "(figure 8)",
+                )
+
     def _check_majority(self, cause: str) -> None:
         """Check that a majority still has all committed entries."""
         index = self._safety.committed
-        holders = [name for name in self._seen if self._safety.agrees(name, index)]
+        unknown = self._hidden | self._after_gap
+        holders = [one for one in self._seen if one in unknown or self._safety.agrees(one, index)]
         if 2 * len(holders) <= len(self._seen):
             left = f"only on {', '.join(holders)}" if holders else "on no member"
             message = f"{cause}, and the committed entry {index} is now {left}"
-            raise InvariantViolated("committed entries are durable", message)
+            self._fail("committed entries are durable", message)
+
+
+def _stays_leader(before: View, view: View) -> bool:
+    return view.leads and before.leads and view.term == before.term
 
 
 def _hashable(name: str, entry: object) -> tuple[int, object]:
@@ -149,21 +206,11 @@ def _hashable(name: str, entry: object) -> tuple[int, object]:
             raise InvalidSpec(f"lab: {name}: {rule}, not {entry!r:.200}")
 
 
-def _check_counting(name: str, before: View, view: View) -> None:
-    """Check that a leader raises its commit index only to entries of its own term (PAPER 5.4.2)."""
-    stays_leader = view.leads and before.leads and view.term == before.term
-    if stays_leader and view.committed > max(before.committed, view.first - 1):
-        term, _ = view.log[view.committed - view.first]
-        if term != view.term:
-            message = f"{name} leads term {view.term} and commits entry {view.committed} of term "
-            message += f"{term} by counting replicas; that is safe only for entries of its own term"
-            raise InvariantViolated("commits need a current-term entry", f"{message} (figure 8)")
-
-
 class LabInspector(MemberInspector):
     """Finds out which nodes lead, from their views or their effects."""
 
-    def __init__(self) -> None:
+    def __init__(self, group: Group | None) -> None:
+        self._group = group
         self._before: dict[str, View] = {}
         self._answered: dict[str, int] = {}
 
@@ -195,13 +242,17 @@ class LabInspector(MemberInspector):
         """Return the names of the notable events that a member's step contains, as far as its
         messages and writes show them."""
         name, view, answered = host.name, _view_of(host), _answers(host)
-        targets = [effect.target for effect in effects if type(effect) is Send]
+        group, sends = self._group, [effect for effect in effects if type(effect) is Send]
+        targets = [send.target for send in sends if not group or group.has_data(send.frame)]
+        if group:  # a program may send one message in several pieces
+            targets = list(dict.fromkeys(targets))
         writes = any(type(effect) is Write for effect in effects)
         found = ["append"] if writes else []
         before = self._before.get(name, view)
         if view is None or before is None:
-            found += ["vote"] if len(targets) == 1 and writes else []
-            found += ["campaign"] if len(targets) > 1 and writes else []
+            # a program sends in a later step than it writes, when `fsync` has returned
+            found += ["vote"] if len(targets) == 1 and (writes or group) else []
+            found += ["campaign"] if len(targets) > 1 and (writes or group) else []
             found += ["commit"] if answered > self._answered.get(name, 0) else []
         else:
             rose = view.term > before.term
@@ -216,7 +267,7 @@ class LabInspector(MemberInspector):
 
 
 def _view_of(host: Host) -> View | None:
-    return host.node.view() if isinstance(host.node, Adapter) else None
+    return host.node.last_view if isinstance(host.node, Adapter) else None
 
 
 def _answers(host: Host) -> int:

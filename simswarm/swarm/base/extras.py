@@ -14,6 +14,7 @@ from simswarm.swarm.base.errors import FailedPrecondition
 EXTRAS = {
     "hypothesis": "test",
     "pytest": "test",
+    "greenlet": "lab",
     "docker": "live",
     "dnslib": "live",
     "distributed": "cluster",

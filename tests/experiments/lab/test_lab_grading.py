@@ -22,7 +22,7 @@ import pytest
 
 from simswarm import lab
 from simswarm.cli.app import run
-from simswarm.experiments.lab import hangs, process, programs
+from simswarm.experiments.lab import child, hangs, programs
 from simswarm.experiments.lab.grading import grader
 from simswarm.experiments.lab.grading.sandbox import HOST, HandIn, Sandbox
 from simswarm.experiments.lab.grading.stages import Stage, read_stages
@@ -101,14 +101,14 @@ def test_a_program_that_misbehaves_violates_an_invariant(script, invariant, word
 
 
 def test_the_memory_of_a_programs_children_counts(monkeypatch):
-    monkeypatch.setattr(process, "MAX_MEMORY", 40 << 20)
+    monkeypatch.setattr(child, "MAX_MEMORY", 40 << 20)
     code = "import time; held = b'x' * (50 << 20); time.sleep(20)"
     with lab.program("sh", "-c", f'"{sys.executable}" -c "{code}"; true') as program:
         assert "more than 40 MiB" in lab.play(program, ONE).message
 
 
 def test_the_memory_of_a_member_counts_while_another_one_is_asked(monkeypatch):
-    monkeypatch.setattr(process, "MAX_MEMORY", 40 << 20)
+    monkeypatch.setattr(child, "MAX_MEMORY", 40 << 20)
     monkeypatch.setattr(hangs, "STEP_SECONDS", 100)
     code = "import time; held = b'x' * (50 << 20); time.sleep(60)"
     first = f'echo []; read start; echo []; exec "{sys.executable}" -Sc "{code}"'
@@ -402,7 +402,7 @@ def test_a_grader_that_is_not_root_isolates_too(isolation):
             ],
             "processes": 8,
             "memory_limit": "RLIMIT_DATA",
-            "memory": process.MAX_MEMORY,
+            "memory": child.MAX_MEMORY,
         }
         command = [sys.executable, "-c", AS_ANOTHER_USER, json.dumps(settings)]
         done = subprocess.run(command, capture_output=True, text=True, check=False)

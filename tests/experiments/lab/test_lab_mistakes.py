@@ -14,6 +14,7 @@ from simswarm.experiments.hunt.planfile import Finding, write
 from simswarm.experiments.lab import hangs
 from simswarm.experiments.lab.planning import PlanOptions, plan_for_seed
 from simswarm.experiments.lab.recorder import record
+from simswarm.experiments.lab.run import Subject
 from simswarm.experiments.lab.sequences import SEQUENCES
 from simswarm.swarm.base.errors import InvalidSpec
 from tools.benchmarks.lab_mistakes import MISTAKES, raft_with
@@ -79,7 +80,7 @@ def test_the_correct_raft_raises_no_alarm(seeds):
 @pytest.mark.parametrize("seed", range(len(SEQUENCES)))
 def test_recording_leaves_the_run_alone_and_pairs_every_message(seed):
     plan = plan_for_seed(seed, PlanOptions())
-    outcome, transcript = record(MyRaft, plan)
+    outcome, transcript = record(Subject(MyRaft), plan)
     assert outcome.digest == lab.play(MyRaft, plan).digest
     sent = {message.id: message for step in transcript.steps for message in step.sent}
     received = [step for step in transcript.steps if " term=" in step.text]
@@ -153,10 +154,7 @@ def test_report_and_page_point_at_the_wrong_answer(op, spoil, invariant):
 
     plan = lab.Plan(members=1, clients=1, fault_phase=5000)
     found = lab.shrink(LiesOnce, plan, lab.play(LiesOnce, plan), budget=0)
-    report, number = (
-        lab.Report("LiesOnce", 1, "", counterexample=found),
-        found.transcript.violating_step,
-    )
+    report, number = found, found.transcript.violating_step
     assert report.invariant == invariant
     assert "has_lied=True" in found.transcript.steps[number].details[-1]
     assert "has_lied=True" in report.view().html
@@ -170,7 +168,7 @@ def test_report_and_page_point_at_the_wrong_answer(op, spoil, invariant):
 def test_the_report_explains_which_members_have_to_recover():
     plan = lab.Plan(core=2, core_first=1, fault_phase=100)
     found = lab.shrink(Primary, plan, lab.play(Primary, plan), budget=0)
-    text = str(lab.Report("Primary", 3, "", counterexample=found))
+    text = str(found)
     assert "counted from m2 (`core_first: 1`)" in text
     assert "no more faults among m2, m3" in text
 
@@ -268,5 +266,5 @@ def test_a_node_can_describe_its_own_messages():
         def describe(self, data):
             return "a secret"
 
-    steps = record(Describing, lab.Plan(fault_phase=1))[1].steps
+    steps = record(Subject(Describing), lab.Plan(fault_phase=1))[1].steps
     assert {message.text[:8] for step in steps for message in step.sent} == {"a secret"}

@@ -247,6 +247,14 @@ def test_views_are_held_against_rafts_promises(invariant, first, second):
     assert (outcome.verdict, outcome.invariant) == ("violated", invariant)
 
 
+@pytest.mark.parametrize(("committed", "gaps"), [(2, 0), (3, 1)])
+def test_a_leader_may_commit_and_compact_in_one_step(committed, gaps):
+    whole = lab.View(1, True, [(1, "a"), (1, "b")], 0)
+    compacted = lab.View(1, True, [], committed, first=committed + 1)
+    outcome = lab.play(views(("m1", [whole, compacted]), ("m2", [FOLLOWER])), CALM)
+    assert (outcome.invariant, outcome.counters["logs after a gap"]) == ("progress", gaps)
+
+
 def test_a_log_that_begins_behind_a_snapshot_is_followed():
     whole = lab.View(1, False, [(1, "a"), (1, "b"), (1, "c")], 2)
     short = lab.View(1, False, [(1, "c")], 2, first=3)

@@ -100,6 +100,8 @@ class Client:
 
     def _operation(self) -> str:
         draw, plan = self._entropy, self._clients.plan
+        if plan.ops and not self._reads:
+            return draw.choice(plan.ops)
         if self._reads or draw.integer(1, 100) <= plan.share_of_reads:
             return GET if plan.reads != "log" else READ
         return draw.choice(WRITES)
@@ -114,7 +116,10 @@ class Client:
         self._request = command
         self._required = max(clients.acknowledged, clients.committed())
         timeout = clients.timeout // READ_TIMEOUT_DIVISOR if self._reads else clients.timeout
-        clients.world.call(self._target, command, self.on_reply, timeout)
+        self._call(command, timeout)
+
+    def _call(self, command: Command, timeout: int) -> None:
+        self._clients.world.call(self._target, command, self.on_reply, timeout)
 
     def on_reply(self, answer: object) -> None:
         """Handle an answer or a timeout."""

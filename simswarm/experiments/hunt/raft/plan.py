@@ -26,6 +26,7 @@ from __future__ import annotations
 
 from typing import Literal, get_args
 
+from simswarm.experiments.hunt.raft.kv_state_machine import OPS
 from simswarm.scenario.model.actions import CrashEvent, MembershipChange
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.values import Value
@@ -371,6 +372,8 @@ class Plan(Value, frozen=True):
     """Members switch pre-vote on and off with every start."""
     max_steps: int = 0
     """A run with more steps counts as endless; 0: several times the usual number."""
+    ops: tuple[str, ...] = ()
+    """The only operations that clients use, each equally often; empty: all."""
 
     @property
     def machines(self) -> tuple[str, ...]:
@@ -433,6 +436,8 @@ class Plan(Value, frozen=True):
         _check_choice("network", self.network, NETWORKS)
         _check_choice("outside", self.outside, OUTSIDES)
         _check_choice("reads", self.reads, READS)
+        for op in self.ops:
+            _check_choice("ops", op, OPS)
         if self.reads == "lease" and not self.check_quorum:
             raise InvalidSpec("hunt: lease reads need check_quorum")
         if self.outside == "deaf" and not self.check_quorum:

@@ -91,6 +91,10 @@ class Outcome:
     checkpoints: tuple[Checkpoint, ...] = ()
     recorded_steps: tuple[StepRecord, ...] = ()
     """Descriptions of the steps that were requested."""
+    exceptions: dict[str, int] = field(default_factory=dict)
+    """The exceptions that a program in the lab has survived, with their counts."""
+    shared_packages: tuple[str, ...] = ()
+    """The packages of such a program of which all members had the same copy."""
 
     @property
     def violated(self) -> bool:

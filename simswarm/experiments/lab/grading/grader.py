@@ -85,6 +85,7 @@ def grade_stage(node: MakeNode, stage: Stage, salt: str, progress: Callable[[str
         promises=stage.promises,
         budget=SHRINK_BUDGET,
         step_budget=SHRINK_STEPS,
+        progress=None,
     )
     if report.counterexample is not None:
         report.counterexample.seed = -1

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
-from simswarm.experiments.lab.process import MAX_MEMORY
+from simswarm.experiments.lab.child import MAX_MEMORY
 from simswarm.experiments.lab.programs import Program
 from simswarm.swarm.base.errors import FailedPrecondition
 

@@ -8,7 +8,8 @@ from typing import Annotated, Literal
 
 from pydantic import Field, ValidationError
 
-from simswarm.experiments.lab.planning import MAX_ELECTION_TIMEOUT, TIMEOUT_RANGE
+from simswarm.experiments.lab.hosting import MAX_ELECTION_TIMEOUT
+from simswarm.experiments.lab.planning import TIMEOUT_RANGE
 from simswarm.experiments.lab.run import Promises
 from simswarm.problems import ScenarioErrors
 from simswarm.scenario.grammar.forms import FrozenModel

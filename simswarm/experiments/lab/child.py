@@ -43,11 +43,14 @@ class Usage(NamedTuple):
     is_runnable: bool = False
 
 
-class Process:
+class ChildProcess:
     """A running program that answers each line with one line."""
 
     def __init__(
-        self, command: Sequence[str], env: Mapping[str, str] | None, siblings: Iterable[Process]
+        self,
+        command: Sequence[str],
+        env: Mapping[str, str] | None,
+        siblings: Iterable[ChildProcess],
     ) -> None:
         """`siblings`: the program's current processes, which may grow while this one works."""
         self._siblings = siblings

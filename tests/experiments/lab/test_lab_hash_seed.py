@@ -1,0 +1,54 @@
+"""A run that depends on the hash seed is noticed, and its test repeats it in any process."""
+
+import os
+import subprocess
+import sys
+import threading
+
+import pytest
+
+from simswarm import lab
+
+NODE = """
+from simswarm import lab
+
+class Picky:
+    def __init__(self, setup): pass
+    def step(self, given, now):
+        assert hash("text") % 3
+
+if __name__ == "__main__":
+    if hash("text") % 3 == 0:
+        report = lab.hunt(Picky, seeds=1)
+        print(report, report.save_test("test_found.py"))
+"""
+
+
+@pytest.fixture
+def few_processes():
+    """Leave the check of hash seeds on."""
+
+
+@pytest.mark.slow
+def test_a_failure_under_a_random_hash_seed_is_repeated_under_others(tmp_path):
+    def python(hash_seed, *words):
+        env = os.environ | {"PYTHONHASHSEED": str(hash_seed)}
+        command = [sys.executable, *words]
+        return subprocess.run(command, env=env, cwd=tmp_path, capture_output=True, text=True)
+
+    (tmp_path / "picky.py").write_text(NODE)
+    printed = next(filter(None, (python("random", "picky.py").stdout for _ in range(100))))
+    assert "depends on the hash seed" in printed
+    harmless = next(n for n in range(99) if python(n, "-c", "exit(hash('text') % 3)").returncode)
+    test = "import test_found as t; [one() for n, one in vars(t).items() if n[:5] == 'test_']"
+    assert "AssertionError: m1: AssertionError" in python(harmless, "-c", test).stderr
+
+
+@pytest.mark.slow
+def test_another_failure_gets_no_hash_seed():
+    assert "hash" not in str(lab.hunt(lambda setup: 1 / 0).findings[0].hash_seed)
+
+
+def test_the_report_says_if_the_hash_seed_cannot_be_checked():
+    lock = threading.Lock()
+    assert "not checked: if this run depends on" in str(lab.hunt(lambda setup: lock.release()))
