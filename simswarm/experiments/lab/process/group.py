@@ -23,6 +23,10 @@ from simswarm.swarm.base.trace import TraceRecord
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.world import World
 
+YOUNG_COLLECTIONS = 40
+"""Garbage collections between two full ones, which free the worlds of earlier runs. Python starts
+none by itself in the short time between runs."""
+
 
 class MachineGroup:
     """Boots the machines of a run, and observes its world."""
@@ -72,7 +76,8 @@ class MachineGroup:
             # The collector would call finalizers at any time, even in the step of another member.
             # Without it, the youngest generation has exactly the objects of this run.
             gc.disable()
-            gc.collect(0)
+            _, young, middle = gc.get_count()
+            gc.collect(2 if young >= YOUNG_COLLECTIONS or middle > 1 else 0)
             stack.callback(self._close)
             try:
                 yield

@@ -178,6 +178,21 @@ def test_each_boot_imports_its_own_modules_and_the_run_frees_them(tmp_path, monk
     assert (sys.modules.pop("stateful"), outside.boots) == (outside, [])
 
 
+@pytest.mark.slow
+def test_a_long_hunt_frees_its_earlier_runs():
+    worlds = []
+
+    class Member(Quiet):
+        @classmethod
+        def lab_group(cls, world, plan):
+            worlds.append(weakref.ref(world))
+            return super().lab_group(world, plan)
+
+    for _ in range(50):
+        lab.play(Member, lab.Plan(members=1, fault_phase=0, clients=0))
+    assert worlds[0]() is None
+
+
 def test_time_and_chance_follow_the_seed():
     def main(adapter):
         chance = random.random(), random.Random().random(), random.SystemRandom().random()
