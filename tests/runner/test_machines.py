@@ -43,6 +43,12 @@ def test_only_a_machine_that_lost_power_takes_time_to_boot(crash, settings, back
     assert run.result["nodes"]["w1"]["up"]
 
 
+def test_a_node_comes_back_from_a_stop_that_a_pause_has_delayed():
+    stop = "{at: 2s, crash: {target: w1, graceful: true}, for: 1s}"
+    run = played(f"events: [{{at: 1s, pause: w1, for: 4s}}, {stop}]")
+    assert starts(run) == [pytest.approx(5, abs=0.2)]
+
+
 def test_a_patched_machine_boots():
     run = played(
         "events: [{at: 1s, patch: {target: w1, down: 2s}}]", {"cluster.nodes.w1.boot": "9s"}

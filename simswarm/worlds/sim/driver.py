@@ -47,6 +47,7 @@ from simswarm.swarm.base.effects import (
     RunEngine,
     Send,
     SetTimer,
+    Shutdown,
     UseCredentials,
     Write,
     Written,
@@ -326,6 +327,11 @@ class Host:
             self._inbox.append(given)
         else:
             self._take(given)
+
+    @property
+    def has_unread_shutdown(self) -> bool:
+        """True if the node was asked to stop, but is too slow or paused to have noticed."""
+        return any(type(item) is Shutdown for item in self._inbox)
 
     def _take(self, item: _Item) -> None:
         """Give the node an input, unless it was cancelled while it waited."""

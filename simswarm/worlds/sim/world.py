@@ -217,8 +217,8 @@ class World(BaseWorld[Host]):
         self.host(name).give(Shutdown())
 
     def is_stopping(self, name: str) -> bool:
-        node = self.host(name).node
-        return isinstance(node, Node) and node.is_stopping
+        host = self.host(name)
+        return isinstance(host.node, Node) and (host.node.is_stopping or host.has_unread_shutdown)
 
     def is_registered(self, name: str) -> bool:
         """True if a node has a session with a manager."""
