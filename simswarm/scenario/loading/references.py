@@ -145,6 +145,7 @@ def reference_problems(reading: Reading) -> list[Problem]:
     """Return an error for every invalid reference in a scenario."""
     checker = _Checker(reading)
     checker.begin()
+    checker.valid_commands()
     checker.events()
     checker.cycles()
     checker.expectations()
@@ -171,6 +172,13 @@ class _Checker:
         if scenario.begin is not None and not scenario.cluster.formed:
             message = "a swarm that isn't formed can't converge before the events begin"
             self._report("E125", message, ("begin",), "leave out begin or formed: false")
+
+    def valid_commands(self) -> None:
+        """Report an `x-commands` that nothing would check."""
+        scenario = self._reading.scenario
+        if scenario.x_commands and not scenario.x_outcome:
+            message = "only the checks by outcome look at 'x-commands'"
+            self._report("E102", message, ("x-commands",), "add x-outcome: checked")
 
     # ── events ───────────────────────────────────────────────────────────────────────────────
 

@@ -79,6 +79,11 @@ def test_a_misspelt_key_is_refused_and_not_taken_for_a_note():
         simswarm.run(SCENARIO.replace("x-outcome", "x-outcom") % "")
 
 
+def test_valid_commands_need_the_checks_by_outcome():
+    with pytest.raises(ScenarioError, match="only the checks by outcome"):
+        simswarm.run(SCENARIO.replace("x-outcome: checked", "x-commands: valid") % "")
+
+
 def test_a_check_that_breaks_leaves_the_run_undecided(monkeypatch):
     monkeypatch.setattr(WaitsUntilTen, "missing", lambda self: 1 / 0)
     assert simswarm.run(SCENARIO % "").verdict == "undecided"
