@@ -28,6 +28,7 @@ stack:
       image: "web:1"
       ports: ["8000:80"]
       networks: {front: {aliases: [shop]}}
+      healthcheck: {test: "true", interval: 500ms}
       deploy:
         replicas: 4
         placement: {max_replicas_per_node: 2}
@@ -46,7 +47,7 @@ stack:
         placement: {constraints: [node.labels.disk == ssd]}
         resources: {reservations: {cpus: "2"}}
     log: {image: "log:1", deploy: {mode: global}}
-    flaky: {image: "flaky:1", configs: [tuning], deploy: {restart_policy: {delay: 1s, max_attempts: 4}}}
+    flaky: {image: "flaky:1", configs: [tuning], deploy: {replicas: 2, restart_policy: {delay: 1s, max_attempts: 4}}}
   networks: {front: {}, back: {}}
   configs: {tuning: {file: tuning}}
   x-simswarm: {files: {config: {tuning: {base64: "eA=="}}}}
