@@ -153,3 +153,23 @@ def test_a_container_that_has_outlived_a_restart_of_its_node_needs_no_files(monk
     scenario = BUSY.replace("{at: 4s, container: {target: web.1, exit: 3}}", crash)
     assert objections(monkeypatch, scenario, CAUSES, CONTAINERS) == []
     assert not any(one.get("to") == "failed" for one in simswarm.run(scenario).trace)
+
+
+def test_a_boot_excuses_no_missing_file_once_the_node_has_it_again(monkeypatch):
+    def lose_at_the_start(manager):
+        manager._fail("starting container failed: unable to get config from config store")
+
+    scenario = """\
+simswarm: 1
+x-outcome: checked
+until: 12s
+cluster: {managers: 1, workers: 0, raft: {tick: 100ms}, node: {boot: 0s}}
+images: {"web:1": {pull: 5s}}
+stack:
+  services: {web: {image: "web:1", configs: [a], deploy: {restart_policy: {condition: none}}}}
+  configs: {a: {file: a}}
+  x-simswarm: {files: {config: {a: {base64: "eA=="}}}}
+events: [{at: 1s, crash: m1, for: 100ms}]
+"""
+    monkeypatch.setattr(TaskManager, "_run_container", lose_at_the_start)
+    assert "its node should have had it" in "".join(objections(monkeypatch, scenario, CAUSES))

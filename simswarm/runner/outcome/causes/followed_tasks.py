@@ -38,6 +38,8 @@ class FollowedTask:
     """The managers have changed it, other than by allowing its start."""
     was_rebooted: bool = False
     """Its node has crashed or shut down since the assignment."""
+    has_lost_files: bool = False
+    """Its node has rebooted, and didn't get its secrets and configs again while it was alive."""
     was_cleared: bool = False
     """Its node has since had to give up its containers: it shut down, left, or lost its disk."""
 
@@ -116,7 +118,7 @@ class TaskCheck(OutcomeCheck):
             case "process.crash":
                 self._leaving.discard(record.node)
                 for followed in self._tasks_on((record.node,)):
-                    followed.was_rebooted = True
+                    followed.was_rebooted = followed.has_lost_files = True
                     followed.was_cleared |= record.get("lose") == "disk"
             case "node.stopping":
                 self._clear((record.node,))

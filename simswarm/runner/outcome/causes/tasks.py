@@ -37,6 +37,7 @@ from simswarm.swarm.model.objects import (
     secrets_and_configs_of,
 )
 from simswarm.swarm.model.specs import Availability, Mount, Resources
+from simswarm.swarm.node import Node as NodeProcess
 from simswarm.swarm.store import Change
 from simswarm.worlds.sim.machine.checks.daemon import CREATE, VERIFY, refusals
 from simswarm.worlds.sim.machine.containers import Container
@@ -45,6 +46,7 @@ from simswarm.worlds.sim.machine.images import CannotCreate
 _EXIT = re.compile(r"task: non-zero exit \((-?\d+)\)(: dockerexec: unhealthy container)?")
 _UNHEALTHY = "dockerexec: unhealthy container"
 _START_FAILED = "starting container failed: "
+_DELIVERIES = ("secret.delivered", "config.delivered")
 _NOTHING = Resources()
 _IMAGE_EVENTS = ("image", "push", "registry", "call")
 _IMAGE_COMMANDS = re.compile(r"\b(rmi|image (rm|remove|prune)|system prune)\b")
@@ -54,7 +56,7 @@ class FailedTasksHaveCauses(TaskCheck):
     """Each task that ends has a cause in the scenario, and the matching state, code and error."""
 
     rule = "every failed task has a cause"
-    record_kinds = (*TaskCheck.record_kinds, "secret.driver")
+    record_kinds = (*TaskCheck.record_kinds, "secret.driver", *_DELIVERIES)
 
     def __init__(self, run: Observed) -> None:
         super().__init__(run)
@@ -72,6 +74,8 @@ class FailedTasksHaveCauses(TaskCheck):
         super().on_record(record)
         if record.kind == "secret.driver" and record.get("message"):
             self._refused_secrets.add(record.get("secret"))
+        elif record.kind in _DELIVERIES:
+            self._on_delivery(record.node)
         elif record.kind == "event" and (
             record.get("action") in _IMAGE_EVENTS or _IMAGE_COMMANDS.search(record.get("text", ""))
         ):
@@ -184,9 +188,17 @@ class FailedTasksHaveCauses(TaskCheck):
                 return True
             if item.spec.templating and "failed to expand" in followed.task.status.error:
                 return True
-        if followed.was_rebooted:
+        if followed.has_lost_files:
             self.excuse(Quirk.START_BEFORE_SECRETS)
-        return followed.was_rebooted
+        return followed.has_lost_files
+
+    def _on_delivery(self, name: str) -> None:
+        """Note the tasks that have their files again: the first assignments bring all of them."""
+        node = self.run.world.hosts[name].node
+        if isinstance(node, NodeProcess) and node.agent is not None:
+            for task in node.agent.tasks:
+                if task.id in self.tasks and not is_terminal(task.status.state):
+                    self.tasks[task.id].has_lost_files = False
 
     def _cannot_be_created(self, followed: FollowedTask) -> bool:
         task, world = followed.task, self.run.world
