@@ -19,6 +19,7 @@ from simswarm.runner.outcome.base import SETTLING_LIMIT, Observed, OutcomeCheck
 from simswarm.runner.outcome.causes.agreement import NodesAgreeWithManagers
 from simswarm.runner.outcome.causes.containers import ContainersFollowTheirTasks
 from simswarm.runner.outcome.causes.incidents import IncidentsHaveCauses
+from simswarm.runner.outcome.causes.lockouts import LockoutsHaveCauses
 from simswarm.runner.outcome.causes.tasks import FailedTasksHaveCauses
 from simswarm.runner.outcome.network.group import OneGossipGroup
 from simswarm.runner.outcome.network.keys import KeysFollow
@@ -92,6 +93,7 @@ CHECKS: tuple[type[OutcomeCheck], ...] = (
     ContainersFollowTheirTasks,
     NodesAgreeWithManagers,
     IncidentsHaveCauses,
+    LockoutsHaveCauses,
     # updates and work
     UpdatesKeepAvailability,
     UpdatesKeepTheirPace,

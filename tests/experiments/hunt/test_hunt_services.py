@@ -85,7 +85,8 @@ def test_a_search_reaches_every_state_without_an_alarm():
     missing = set(hunted.states)
     for seed, outcome in hunted.outcomes(range(1, 81)):
         assert outcome.verdict in (HELD, NOT_RECOVERABLE), (seed, outcome.message)
-        missing -= set(outcome.counters)
+        if outcome.verdict == HELD:
+            missing -= set(outcome.counters)
         if not missing:
             break
     assert missing == set()

@@ -205,6 +205,12 @@ def test_a_manager_that_does_not_start_again_is_a_violation(monkeypatch):
     assert "there is no leader" in found["managers have a leader and catch up"]
 
 
+def test_a_manager_that_forgets_its_swarm_counts_for_the_quorum(monkeypatch):
+    monkeypatch.setattr(SwarmLifecycle, "_resume", lambda *_: None)
+    found = violations(run("{at: 4s, crash: m1, for: 500ms}", cluster="node: {boot: 0s}"))
+    assert "there is no leader" in found["managers have a leader and catch up"]
+
+
 def test_a_call_without_an_answer_is_a_violation(monkeypatch):
     monkeypatch.setattr(checks, "SETTLING_LIMIT", 70 * SECOND)
     accept = resolve_name("simswarm.swarm.manager.forwarding.ApiProxy.accept")

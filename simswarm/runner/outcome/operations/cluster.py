@@ -36,19 +36,19 @@ class ManagersCatchUp(GoalCheck):
     """There is a leader, and every manager that works has its store."""
 
     rule = "managers have a leader and catch up"
-    record_kinds = ("node.manager",)
+    record_kinds = ("node.manager", "process.crash", *_OUT_OF_THE_SWARM)
 
     def __init__(self, run: Observed) -> None:
         super().__init__(run)
         self._index: int | None = None
         """The leader's index at the first look."""
         self._started: set[str] = set()
-        """The nodes that have got a membership in the Raft group, and haven't given it up."""
+        """The nodes that have got a membership in the Raft group, and no reason to be out."""
 
     def on_record(self, record: TraceRecord) -> None:
         if record.get("action") == "start":
             self._started.add(record.node)
-        else:
+        elif record.kind != "process.crash" or record.get("lose") == "disk":
             self._started.discard(record.node)
 
     def obstacle(self) -> str:
@@ -57,7 +57,8 @@ class ManagersCatchUp(GoalCheck):
         if self.is_forced_cluster:
             return ""
         members, truth = self.view.members, self.view.truth
-        valid = [one for one in Machines(self.run).running.values() if one.has_valid_certificate]
+        running = Machines(self.run).running.values()
+        valid = [one for one in running if one.has_valid_certificate]
         able = [
             one.node.manager
             for one in valid
@@ -65,9 +66,11 @@ class ManagersCatchUp(GoalCheck):
             and truth.serves(one.name)
             and (one.node.manager is not None or one.name in self._started or truth.leader)
         ]
-        if 2 * len(able) <= len(members):
+        absent = self._started.intersection(members) - {one.name for one in running}
+        unexcused = sum(map(truth.serves, absent))
+        if 2 * (len(able) + unexcused) <= len(members):
             return NO_QUORUM
-        if truth.leader or None in able:
+        if truth.leader or unexcused or None in able:
             return ""
         managers = (one.node.manager for one in valid if one.node.manager is not None)
         rafts = [manager.replica.consensus.raw.raft for manager in managers]
