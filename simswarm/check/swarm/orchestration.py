@@ -363,10 +363,27 @@ class DownNodesMissedHeartbeats(HistoryInvariant):
     enough."""
 
     rule = "down nodes missed their heartbeats"
-    watched_kinds = (Node,)
+    watched_kinds = (Node, Cluster)
+
+    def __init__(self, history: CommittedHistory) -> None:
+        super().__init__(history)
+        self._leadership = history.leadership
+        self._period: Duration = 5 * SECOND
+        self._shortest = self._period
+        """The shortest period under this leader: a new one moves no deadline that is set (swarmkit
+        manager/dispatcher/nodes.go, updatePeriod)."""
+
+    def _follow_period(self) -> None:
+        history = self._history
+        if self._leadership != history.leadership:
+            self._leadership, self._shortest = history.leadership, self._period
+        if history.cluster is not None:
+            self._period = history.cluster.spec.dispatcher_heartbeat
+        self._shortest = min(self._shortest, self._period)
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
-        history = self._history
+        self._follow_period()
+        history, period = self._history, self._shortest
         for change in history.other_changes:
             node = change.object
             if not isinstance(change, Updated) or not isinstance(node, Node):
@@ -376,9 +393,6 @@ class DownNodesMissedHeartbeats(HistoryInvariant):
             if node.status.state != NodeState.DOWN or old.status.state == NodeState.DOWN:
                 continue
             self.checked += 1
-            period = 5 * SECOND
-            if history.cluster is not None:
-                period = history.cluster.spec.dispatcher_heartbeat
             missed = wait_of_fast_clock(MISSED_HEARTBEATS * max(period - EPSILON, period // 2))
             # a leader from before the beginning of the run may have missed heartbeats then
             if history.led_since and history.now - history.led_since < missed:

@@ -351,6 +351,20 @@ def test_a_new_leader_gives_nodes_time_to_register(watch, leads_for, holds):
     assert watch.heartbeats.holds is holds
 
 
+@pytest.mark.parametrize("is_same_leader", [True, False])
+def test_a_longer_heartbeat_period_moves_no_deadline_of_a_leader(watch, is_same_leader):
+    node = Node("n", NodeSpec())
+    quick = Cluster("c", spec=ClusterSpec(dispatcher_heartbeat=SECOND))
+    watch.commit(Created(node), Created(quick))
+    watch.elections += 1
+    watch.commit(waited=60 * SECOND)
+    watch.commit(Updated(replace(quick, spec=ClusterSpec()), quick), waited=SECOND)
+    watch.elections += not is_same_leader
+    watch.commit(waited=SECOND)
+    watch.commit(Updated(replace(node, status=NodeStatus(NodeState.DOWN)), node), waited=4 * SECOND)
+    assert watch.heartbeats.holds is is_same_leader
+
+
 @pytest.mark.parametrize(
     ("state", "after", "holds"),
     [
