@@ -95,11 +95,15 @@ class OneLiveTaskPerSlot(HistoryInvariant):
                 *(other for other in history.deleted if slot_of(other) == slot),
             )
             before = (history.before(other) for other in there if other.id not in new)
-            self._check_slot(slot, task, sum(map(is_wanted, before)))
+            versions = [other.spec_version for other in before if is_wanted(other)]
+            if task.spec_version not in versions:
+                # The additional task has failed, or a rollback has restored the version. An updater
+                # that has seen the slot like this adds a task, even after a restart of the old one.
+                self._grown.pop((slot, task.spec_version), None)
+            self._check_slot(slot, task, len(versions))
 
     def _check_slot(self, key: SlotKey, task: Task, before: int) -> None:
-        wanted = [other for other in self._history.tasks_in(key) if is_wanted(other)]
-        count = len(wanted)
+        count = sum(map(is_wanted, self._history.tasks_in(key)))
         service = self._history.services.get(task.service_id)
         if before == 0:
             self._filled.pop(key, None)
@@ -110,9 +114,6 @@ class OneLiveTaskPerSlot(HistoryInvariant):
         status = None if service is None else service.update_status
         update = self._history.elections(), None if status is None else status.started_at
         last = self._grown.get((key, task.spec_version))
-        if all(other.spec_version != task.spec_version for other in wanted if other.id != task.id):
-            # the new task has failed beside the old one, or a rollback has restored the version
-            last = None
         if service is None or not _may_start_first(service):
             if not before + 1 == count == 2 or self._filled.pop(key, -1) != task.spec_version:
                 self.fail(f"{describe(task)} is one of {count} live tasks in its slot")

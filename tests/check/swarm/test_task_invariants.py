@@ -149,6 +149,19 @@ def test_a_new_task_that_failed_beside_the_old_one_is_tried_again():
     assert watch.holds
 
 
+def test_a_new_task_is_tried_again_even_if_the_old_one_was_restarted_meanwhile():
+    watch = Watch(OneLiveTaskPerSlot)
+    watch.on_committed([Created(service(UpdateOrder.START_FIRST)), Created(task("t1"))], 1)
+    watch.on_committed([Created(task("t2", spec_version=4))], 2)
+    watch.on_committed([Deleted(task("t2", spec_version=4))], 3)
+    drained = task("t1", desired_state=TaskState.SHUTDOWN)
+    watch.on_committed([Updated(drained, task("t1")), Created(task("t3", spec_version=4))], 4)
+    watch.on_committed([Created(task("t4", spec_version=4))], 5)
+    assert watch.holds
+    watch.on_committed([Created(task("t5", spec_version=4))], 6)
+    assert not watch.holds
+
+
 def test_stopped_and_deleted_tasks_free_their_slot():
     watch = Watch(OneLiveTaskPerSlot)
     watch.on_committed([Created(service()), Created(task("t1")), Created(task("t2", 2))], 1)
