@@ -239,9 +239,9 @@ class _Wait:
     leadership: int
     """The number of the election whose winner began the wait."""
     lost: list[str]
-    """Those of `awaited` that had no node, or one that was down already, when an update began to
-    wait for them. Swarm only watches for changes of that node, so it waits until
-    `OLD_TASK_TIMEOUT`."""
+    """Those of `awaited` that had no node when an update began, or one that was down already when
+    it came to them. Swarm only watches for changes of the node that it knew, so it waits until
+    `OLD_TASK_TIMEOUT` (swarmkit updater.go, removeOldTasks; restart.go, DelayStart)."""
     was_free: bool = False
     """True if nothing prevented its start at the last check."""
 
@@ -255,10 +255,16 @@ class DelayedTasksAreStarted(HistoryInvariant):
     def __init__(self, history: CommittedHistory) -> None:
         super().__init__(history)
         self._waits: dict[str, _Wait] = {}
+        self._placed_late: set[str] = set()
+        """The tasks that got their node when an update may have read their slot already."""
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         waits, history = self._waits, self._history
         for task, old, is_deleted in history.task_changes:
+            if is_deleted:
+                self._placed_late.discard(task.id)
+            elif old is not None and task.node_id != old.node_id and self._needs_update(task):
+                self._placed_late.add(task.id)
             if task.desired_state == TaskState.READY and not is_deleted:
                 if task.id not in waits:
                     waits[task.id] = self._new_wait(task)
@@ -268,6 +274,16 @@ class DelayedTasksAreStarted(HistoryInvariant):
                 history.deadlines.cancel(self, task.id)
             if waits and old is not None and not is_desired(task) and is_desired(old):
                 self._await(task)
+
+    def _needs_update(self, task: Task) -> bool:
+        """Return True if a task has an earlier spec, or shares its slot with a live one."""
+        service = self._history.services.get(task.service_id)
+        is_outdated = service is not None and service.spec_version != task.spec_version
+        return is_outdated or any(map(is_desired, self._history.slot_siblings(task)))
+
+    def _has_unwatched_node(self, task: Task) -> bool:
+        """Return True if an update that stops a task now won't notice the loss of its node."""
+        return not task.node_id or task.id in self._placed_late or is_lost(self._history, task)
 
     def _new_wait(self, task: Task) -> _Wait:
         history = self._history
@@ -279,8 +295,7 @@ class DelayedTasksAreStarted(HistoryInvariant):
         lost = [
             other.id
             for other in running
-            if other.spec_version != task.spec_version
-            and (not other.node_id or is_lost(history, other))
+            if other.spec_version != task.spec_version and self._has_unwatched_node(other)
         ]
         return _Wait([other.id for other in running], history.now, history.leadership, lost)
 
@@ -293,6 +308,8 @@ class DelayedTasksAreStarted(HistoryInvariant):
             if wait is not None and stopped.status.state <= TaskState.RUNNING:
                 wait.awaited.append(stopped.id)
                 wait.since = self._history.now
+                if self._has_unwatched_node(stopped):
+                    wait.lost.append(stopped.id)
 
     def _expect(self, task: Task) -> None:
         """Schedule a check for the end of the task's delay, or of its predecessor's if that is

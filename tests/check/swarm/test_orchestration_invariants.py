@@ -780,6 +780,32 @@ def test_a_new_leader_may_leave_a_failed_task_of_a_job_waiting(
     assert watch.starts.holds is holds
 
 
+@pytest.mark.parametrize(("version", "holds"), [(2, True), (1, False)])
+def test_an_update_does_not_watch_a_node_that_the_old_task_got_after_it_began(
+    watch, version, holds
+):
+    node = Node("n", NodeSpec())
+    service = Service("s", ServiceSpec("web", TASK, Replicated(1)), spec_version=version)
+    old = replace(running("t1", TaskState.RUNNING), spec_version=1)
+    pending = replace(old, node_id="", status=TaskStatus(TaskState.PENDING))
+    new = replace(pending, id="t2", desired_state=TaskState.READY, spec_version=2)
+    watch.commit(Created(node), Created(service), Created(pending))
+    watch.commit(Updated(old, pending))
+    watch.commit(Created(new), Updated(replace(old, desired_state=TaskState.SHUTDOWN), old))
+    watch.commit(Updated(replace(node, status=NodeStatus(NodeState.DOWN)), node))
+    watch.wait(60 * SECOND)
+    assert watch.starts.holds is holds
+
+
+def test_a_kept_task_waits_a_minute_for_one_whose_node_was_down_already(watch):
+    down = Node("n", NodeSpec(), status=NodeStatus(NodeState.DOWN))
+    other = running("t1", TaskState.RUNNING)
+    watch.commit(Created(down), Created(other), Created(running("t2", TaskState.READY)))
+    watch.commit(Updated(replace(other, desired_state=TaskState.SHUTDOWN), other))
+    watch.wait(60 * SECOND)
+    assert watch.starts.holds
+
+
 @pytest.mark.parametrize("desired", [TaskState.RUNNING, TaskState.READY])
 def test_a_waiting_task_kept_by_an_update_waits_for_the_tasks_that_the_update_stops(watch, desired):
     """A rollback keeps the first of two tasks without a node. The other one never ends."""
