@@ -355,9 +355,13 @@ class Monitor:
         elif record.kind == "node.failed":
             self.stream.forget(record.node)
             self.disks.on_refusal(record)
-        elif record.kind == "node.left" or (
-            record.kind == "process.crash" and record.get("lose") == "disk"
-        ):
+        elif record.kind == "node.stopping":
+            self.runs_once.on_stopping(record.node)
+        elif record.kind == "process.crash":
+            self.runs_once.on_down(record.node)
+            if record.get("lose") == "disk":
+                self.disks.on_emptied(record.node)
+        elif record.kind == "node.left":
             self.disks.on_emptied(record.node)
 
     def _force_new_cluster(self, host: str, index: int) -> None:

@@ -51,3 +51,21 @@ until: 91s
     assert "w1" in [
         one.node for one in done.trace.records("engine.health") if one.get("service") == "db"
     ]
+
+
+def test_a_task_runs_again_after_a_graceful_stop_if_no_manager_heard_of_its_start():
+    done = simswarm.run("""
+simswarm: 1
+x-outcome: checked
+cluster: {managers: 1, workers: 1}
+images: {"db:1": {pull: 2s}}
+stack: {services: {db: {image: "db:1", deploy: {placement: {constraints: [node.role==worker]}}}}}
+events:
+  - {at: 1s, crash: {target: m1, lose: nothing}, for: 5s}
+  - {at: 4s, crash: {target: w1, graceful: true}, for: 2s}
+until: 10s
+""")
+    actions = done.trace.records("engine.container")
+    first, second = (one.get("task") for one in actions if one.get("action") == "start")
+    assert first == second
+    assert done.verdict == "pass"

@@ -28,7 +28,13 @@ from simswarm.check.swarm.committed_history import CommittedHistory, HistoryInva
 from simswarm.swarm.agent import Agent
 from simswarm.swarm.base.time import MINUTE, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
-from simswarm.swarm.model.objects import SecretOrConfigKey, Task, Volume, secrets_and_configs_of
+from simswarm.swarm.model.objects import (
+    SecretOrConfigKey,
+    Task,
+    TaskState,
+    Volume,
+    secrets_and_configs_of,
+)
 from simswarm.swarm.store import Change, Store
 
 TIME_LIMIT: Duration = MINUTE
@@ -38,7 +44,11 @@ messages."""
 
 
 class ContainersStartOnce(HistoryInvariant):
-    """A task's container is started at most once."""
+    """A task's container is started at most once.
+
+    As in Docker, a node that shuts down in good order forgets its tasks. It runs one again if the
+    managers never heard of its start (swarmkit node/node.go, Stop; agent/agent.go, Leave).
+    """
 
     rule = "containers start only once"
     watched_kinds = (Task,)
@@ -47,11 +57,26 @@ class ContainersStartOnce(HistoryInvariant):
         super().__init__(history)
         self._started: dict[str, str] = {}
         """Task id → the node on which its container was started."""
+        self._stopping: set[str] = set()
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         """Forget deleted tasks: ids are never used again."""
         for task in self._history.deleted:
             self._started.pop(task.id, None)
+
+    def on_stopping(self, name: str) -> None:
+        """Note a node that begins to shut down in good order."""
+        self._stopping.add(name)
+
+    def on_down(self, name: str) -> None:
+        """Forget the starts that nobody remembers once this node has ended."""
+        if name not in self._stopping:
+            return
+        self._stopping.remove(name)
+        for id, node in tuple(self._started.items()):
+            task = self._history.tasks.get(id)
+            if node == name and task is not None and task.status.state < TaskState.STARTING:
+                del self._started[id]
 
     def on_container(self, record: TraceRecord) -> None:
         """Check a container event of an engine."""
