@@ -89,6 +89,8 @@ class Monitor:
         """Number of entries that were durable when a manager went down."""
         self._members: dict[str, _Member] = {}
         """The running managers, by node name."""
+        self._ended_members: dict[str, str] = {}
+        """Node that still runs → its stopped manager, whose last writes release their messages."""
         self._leader: _Member | None = None
         """The manager that was elected last, while it is up and leads."""
         self._first: dict[str, RaftID] = {}
@@ -266,6 +268,8 @@ class Monitor:
             # a manager that has just started has written and sent nothing before this step
             self._detach(host.name)
             self._attach(host, effects)
+        if type(given) is Written and host.name in self._ended_members:
+            self.durability.written(self._ended_members[host.name], given)
         if effects and host.name not in self._members:
             self._performed(host, None, effects, tag)
 
@@ -391,6 +395,7 @@ class Monitor:
         """Forget a node's manager; its next boot reads the durable records again."""
         self._managers.pop(host.name, None)
         self._detach(host.name)
+        self._ended_members.pop(host.name, None)
 
     def _detach(self, host: str) -> None:
         member = self._members.pop(host, None)
@@ -398,6 +403,7 @@ class Monitor:
             if self._leader is member:
                 self._leader = None
             self._durable_entries[member.name] = self.durability.durable(member.name)
+            self._ended_members[host] = member.name
             self.rules.crashed(member.name)
 
     def member_name(self, host: str, raft_id: RaftID) -> str:
