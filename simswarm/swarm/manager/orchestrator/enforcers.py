@@ -176,11 +176,10 @@ class VolumeEnforcer(StagedLoop):
     def _check_volume(self, volume: Volume) -> None:
         if volume.spec.availability is not Availability.DRAIN:
             return
-        # only nodes to which the volume is published, or will be, can have tasks that use it
-        for publication in volume.publications:
-            for task in self._store.find(Task, by_node(publication.node_id)):
-                if _is_live(task) and any(attached.id == volume.id for attached in task.volumes):
-                    self._tasks[task.id] = None
+        # a task may also wait for the volume on a node from which it was unpublished
+        for task in self._store.find(Task):
+            if _is_live(task) and any(attached.id == volume.id for attached in task.volumes):
+                self._tasks[task.id] = None
         if self._tasks:
             self.add(ENFORCE)
 

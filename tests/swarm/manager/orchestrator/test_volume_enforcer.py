@@ -66,3 +66,8 @@ def test_enf07_what_was_drained_before_is_enforced_at_the_start():
     drained = volume("data", Availability.DRAIN)
     bench = started(drained, replace(volume("logs"), publications=()), having("t1", "data"))
     assert rejected(bench) == ["t1"]
+
+
+def test_a_task_is_rejected_even_if_the_volume_is_not_published_on_its_node():
+    unpublished = replace(volume("data", Availability.DRAIN), publications=())
+    assert rejected(started(unpublished, having("t1", "data", state=TaskState.PREPARING))) == ["t1"]
