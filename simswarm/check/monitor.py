@@ -244,7 +244,7 @@ class Monitor:
         if member is None or member.lifecycle.manager is not member.manager:
             self._on_other_step(host, given, effects, tag)
             return
-        if member is self._leader and not member.wal.is_deferring:
+        if member is self._leader and not (member.wal.is_deferring or member.raft.transferee):
             self.leader_works(member.log)
         try:
             if type(given) is Written:

@@ -23,6 +23,7 @@ from simswarm.swarm.base.effects import Deliver, Effect, Input
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
 from simswarm.swarm.model.defaults import SEND_TIMEOUT
+from simswarm.swarm.node import Node
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.dispatcher import Heartbeat, HeartbeatReply, OpenSession
 from simswarm.swarm.wire.forward import ToLeader
@@ -62,6 +63,7 @@ class Disturbances:
         """The faults that drop messages of some kinds without breaking their connection."""
         self._survivors: set[str] = set()
         """Nodes whose containers have outlived their engine."""
+        self._tick = cluster.raft.tick
         self._elected: Instant = 0
         self._managers: set[str] = set()
         """The nodes that are or were managers."""
@@ -84,7 +86,7 @@ class Disturbances:
         return max(self._ended[SWARM], self._ended.get(node, 0))
 
     def since(self, node: str = SWARM) -> Instant:
-        """Like `faultless_since`, but an election ends the calm, too."""
+        """Like `faultless_since`, but elections and transfers of leadership end the calm, too."""
         return max(self.faultless_since(node), self._elected)
 
     def connected_since(self, node: str) -> Instant:
@@ -105,7 +107,10 @@ class Disturbances:
             self._interrupted.add(host.name)
 
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
-        """Note heartbeats and their answers."""
+        """Note transfers of leadership, heartbeats and their answers."""
+        manager = host.node.lifecycle.manager if isinstance(host.node, Node) else None
+        if manager is not None and manager.replica.consensus.raw.raft.transferee:
+            self._elected = self._now() + self._tick  # writes may wait until its next tick
         if type(given) is not Deliver or (tag := codec.tag_of(given.frame)) not in _TAGS:
             return
         if tag == _REPLY:

@@ -16,7 +16,8 @@ Invariants:
         failed. The entry may still be committed, and is then applied like any other.
 
 If a write waits too long for its commit, and blocks all others, the leader transfers its
-leadership: the other managers may still reach each other.
+leadership: the other managers may still reach each other. Writes wait during a transfer, because it
+may fail: a control loop whose write is refused takes the leadership for lost, and stops.
 
 Source: swarmkit manager/state/raft/raft.go (processInternalRaftRequest, caughtUp, ChangesBetween,
 Run).
@@ -184,6 +185,7 @@ class Replica:
 
     def on_timer(self, name: str) -> None:
         self.consensus.on_timer(name)
+        self.store.pump()  # a transfer may have timed out
         if self.is_leading and self.store.is_wedged():
             self._on_wedged()
 
@@ -251,7 +253,7 @@ class Replica:
     # ── the store's proposer ─────────────────────────────────────────────────────────────────
 
     def can_propose(self) -> bool:
-        return self.is_leading and not self.consensus.halted
+        return self.is_leading and not self.consensus.halted and not self._raft.transferee
 
     def commit_index(self) -> Index:
         return self._raft.commit
@@ -305,6 +307,7 @@ class Replica:
 
     def on_members_changed(self) -> None:
         self._owner.on_members_changed()
+        self.store.pump()  # the target of a transfer may be gone
 
     def on_removed(self) -> None:
         self._owner.on_removed()
