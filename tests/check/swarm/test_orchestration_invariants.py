@@ -351,6 +351,20 @@ def test_a_new_leader_gives_nodes_time_to_register(watch, leads_for, holds):
     assert watch.heartbeats.holds is holds
 
 
+@pytest.mark.parametrize("is_same_leader", [True, False])
+def test_a_longer_heartbeat_period_moves_no_deadline_of_a_leader(watch, is_same_leader):
+    node = Node("n", NodeSpec())
+    quick = Cluster("c", spec=ClusterSpec(dispatcher_heartbeat=SECOND))
+    watch.commit(Created(node), Created(quick))
+    watch.elections += 1
+    watch.commit(waited=60 * SECOND)
+    watch.commit(Updated(replace(quick, spec=ClusterSpec()), quick), waited=SECOND)
+    watch.elections += not is_same_leader
+    watch.commit(waited=SECOND)
+    watch.commit(Updated(replace(node, status=NodeStatus(NodeState.DOWN)), node), waited=4 * SECOND)
+    assert watch.heartbeats.holds is is_same_leader
+
+
 @pytest.mark.parametrize(
     ("state", "after", "holds"),
     [
@@ -764,6 +778,32 @@ def test_a_new_leader_may_leave_a_failed_task_of_a_job_waiting(
     watch.elections = elections
     watch.wait(60 * SECOND)
     assert watch.starts.holds is holds
+
+
+@pytest.mark.parametrize(("version", "holds"), [(2, True), (1, False)])
+def test_an_update_does_not_watch_a_node_that_the_old_task_got_after_it_began(
+    watch, version, holds
+):
+    node = Node("n", NodeSpec())
+    service = Service("s", ServiceSpec("web", TASK, Replicated(1)), spec_version=version)
+    old = replace(running("t1", TaskState.RUNNING), spec_version=1)
+    pending = replace(old, node_id="", status=TaskStatus(TaskState.PENDING))
+    new = replace(pending, id="t2", desired_state=TaskState.READY, spec_version=2)
+    watch.commit(Created(node), Created(service), Created(pending))
+    watch.commit(Updated(old, pending))
+    watch.commit(Created(new), Updated(replace(old, desired_state=TaskState.SHUTDOWN), old))
+    watch.commit(Updated(replace(node, status=NodeStatus(NodeState.DOWN)), node))
+    watch.wait(60 * SECOND)
+    assert watch.starts.holds is holds
+
+
+def test_a_kept_task_waits_a_minute_for_one_whose_node_was_down_already(watch):
+    down = Node("n", NodeSpec(), status=NodeStatus(NodeState.DOWN))
+    other = running("t1", TaskState.RUNNING)
+    watch.commit(Created(down), Created(other), Created(running("t2", TaskState.READY)))
+    watch.commit(Updated(replace(other, desired_state=TaskState.SHUTDOWN), other))
+    watch.wait(60 * SECOND)
+    assert watch.starts.holds
 
 
 @pytest.mark.parametrize("desired", [TaskState.RUNNING, TaskState.READY])
