@@ -28,7 +28,7 @@ stack:
       image: "web:1"
       ports: ["8000:80"]
       networks: {front: {aliases: [shop]}}
-      healthcheck: {test: "true", interval: 500ms}
+      healthcheck: {test: "true", interval: 500ms, retries: 10}  # it listens after 2 s
       deploy:
         replicas: 4
         placement: {max_replicas_per_node: 2}

@@ -2,6 +2,7 @@
 
 import pytest
 
+import simswarm
 from simswarm.experiments.hunt.swarm.target import Swarm
 from simswarm.runner.outcome.network.tables import TablesAreRight
 from simswarm.scenario.loading.load import load_scenario
@@ -32,3 +33,16 @@ def test_hunts_find_that_a_start_first_update_leaves_no_task():
 def test_hunts_find_that_nodes_know_no_names(monkeypatch):
     monkeypatch.setattr(ServiceDiscovery, "add", lambda *_, **__: None)
     assert first_finding() == TablesAreRight.rule
+
+
+@pytest.mark.slow
+def test_the_hunted_scenario_has_a_service_with_an_alias_that_runs(monkeypatch):
+    added, add = [], ServiceDiscovery.add
+
+    def noting(*args, **kwargs):
+        added.append(repr(args))
+        return add(*args, **kwargs)
+
+    monkeypatch.setattr(ServiceDiscovery, "add", noting)
+    simswarm.run(find_scenario("control-plane"))
+    assert any("shop" in arguments for arguments in added)
