@@ -60,6 +60,11 @@ def test_the_correct_code_passes(monkeypatch):
     assert logs.checked == 2
 
 
+def test_a_rollback_without_a_previous_spec_may_be_refused(monkeypatch):
+    scenario = SCENARIO.replace("update --label-add a=b", "rollback")
+    assert not run_checks(monkeypatch, scenario)[0].violations
+
+
 def raising(error):
     def refuse(*_):
         raise error
@@ -73,6 +78,7 @@ def update_in_place_of_rollback(request, tx):
 
 BUGS = {
     "though it is valid": (services, "update_service", raising(InvalidSpec("no"))),
+    "it lacks nothing": (services, "rollback_service", raising(FailedPrecondition("no spec"))),
     "the name is free": (services, "create_service", raising(NameConflict("already exists"))),
     "has ever used it": (networks, "_check_unused", raising(FailedPrecondition("in use"))),
     "back is removed, though web uses it": (networks, "_check_unused", lambda *_: None),

@@ -136,6 +136,10 @@ class AnswersAreTrue(OutcomeCheck):
                 "in use" in message
             ):
                 return "" if self._was_needed(id) else "nothing has ever used it"
+            case control.CreateService() | control.UpdateService() | control.RemoveService() if (
+                refusal.code == "failed precondition"
+            ):
+                return "" if self._may_lack_something(request) else "it lacks nothing"
             case control.CreateService(spec) | control.UpdateService(spec=spec) if (
                 _contradicts_itself(spec) or self._clashes(spec)
             ):
@@ -143,6 +147,17 @@ class AnswersAreTrue(OutcomeCheck):
             case _ if refusal.code in _MALFORMED and self.run.scenario.x_commands:
                 return "it is valid"
         return self._wrong_claim(exchange, message) if self._history.is_current(exchange) else ""
+
+    def _may_lack_something(self, request: Value) -> bool:
+        """True if a request about a service may have found no previous spec or no ingress."""
+        history = self._history
+        if isinstance(request, control.UpdateService) and request.rollback:
+            versions = history.versions(Service, request.id)
+            since = [one for one in versions if one.meta.version >= request.version]
+            if not since or any(one.previous_spec is None for one in since):
+                return True
+        ingresses = [one.id for one in history.recent(Network, 0) if one.spec.ingress]
+        return not ingresses or any(map(self._is_deleted, ingresses))
 
     def _clashes(self, spec: ServiceSpec) -> bool:
         """True if a spec needs something that was removed, or the port of another service."""
