@@ -208,8 +208,20 @@ class RestartsFollowPolicy(HistoryInvariant):
         super().__init__(history)
         self._restarts: dict[SlotKey, tuple[int | None, list[Instant]]] = {}
         """Slot → spec version, and the times of its restarts."""
+        self._elections = 0
+
+    def _forget_rolled_back(self) -> None:
+        """Forget the counts that a new leader doesn't recover. It looks only at a slot's highest
+        version, even after a rollback (swarmkit manager/orchestrator/taskinit, CheckTasks)."""
+        for task in (*self._history.tasks.values(), *self._history.deleted):
+            known = self._restarts.get(slot_of(task))
+            if known is not None and (task.spec_version or 0) > (known[0] or 0):
+                del self._restarts[slot_of(task)]
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
+        if self._elections != self._history.elections():
+            self._elections = self._history.elections()
+            self._forget_rolled_back()
         _forget_removed(self._restarts, self._history.other_changes)
         for new, replaced in replacements(self._history):
             policy = new.spec.restart

@@ -244,6 +244,21 @@ def test_a_rollback_does_not_restore_the_count_of_restarts(watch, versions, hold
     assert watch.limited.holds is holds
 
 
+@pytest.mark.parametrize(("kept", "leaders", "holds"), [(2, 2, True), (2, 1, False), (0, 2, False)])
+def test_a_new_leader_counts_only_the_restarts_of_the_highest_version(watch, kept, leaders, holds):
+    spec = replace(TASK, restart=RestartPolicy(max_attempts=1))
+    old = replace(running("t0", TaskState.RUNNING), spec=spec, spec_version=1)
+    earlier = replace(running("earlier", TaskState.SHUTDOWN), spec_version=kept)
+    service = Service("s", ServiceSpec("web", spec, Replicated(1)))
+    watch.commit(Created(Node("n", NodeSpec())), Created(service), Created(earlier), Created(old))
+    for id in ("t1", "t2"):
+        watch.now += 10 * SECOND
+        ended, old = replace(old, status=TaskStatus(TaskState.FAILED)), replace(old, id=id)
+        watch.commit(Updated(replace(ended, desired_state=TaskState.SHUTDOWN), ended), Created(old))
+        watch.elections = leaders
+    assert watch.limited.holds is holds
+
+
 @pytest.mark.parametrize(("versions", "holds"), [((0, 1, 1), True), ((0, 1, 1, 1), False)])
 def test_the_first_task_of_a_version_is_no_restart(watch, versions, holds):
     spec = replace(TASK, restart=RestartPolicy(max_attempts=1))
