@@ -131,6 +131,12 @@ class _Tally(NamedTuple):
     slots: int
     leadership: int
     ended: dict[str, None]
+    follows_failure: bool
+    """True if a manual rollback has overtaken the write with which a failed update stops. That
+    write still takes effect (swarmkit updater.go, pauseUpdate and rollbackUpdate)."""
+
+    def exceeds(self, ratio: float) -> bool:
+        return len(self.ended) > self.slots * ratio + 1e-9
 
 
 class UpdatesTolerateFailures(HistoryInvariant):
@@ -175,14 +181,17 @@ class UpdatesTolerateFailures(HistoryInvariant):
             self._check(service, old, tally)
         if is_updating(service) and isinstance(service.spec.mode, Replicated):
             slots = min(self._outdated(service), service.spec.mode.replicas)
-            self._tallies[service.id] = _Tally(slots, self._history.leadership, {})
+            config = update_config(old)
+            had_failed = tally is not None and tally.exceeds(config.max_failure_ratio)
+            overtakes = by_hand and had_failed and config.failure_action != FailureAction.CONTINUE
+            self._tallies[service.id] = _Tally(slots, self._history.leadership, {}, overtakes)
 
     def _check(self, service: Service, old: Service, tally: _Tally) -> None:
         if tally.leadership != self._history.leadership:
             return  # a new leader starts with the remaining slots
         self.checked += 1
         ratio, failed = update_config(old).max_failure_ratio, len(tally.ended)
-        if failed <= tally.slots * ratio + 1e-9:
+        if not tally.exceeds(ratio) and not tally.follows_failure:
             state = update_state(service).name.lower()
             message = f"is {state} after {failed} failures in {tally.slots} slots"
             message += f" (max_failure_ratio {ratio:g})"
