@@ -113,7 +113,21 @@ class Monitor:
             orchestration.DownNodesMissedHeartbeats(history),
         )
         """Invariants that depend on exact times or on the present leader."""
-        self.tasks: tuple[HistoryInvariant, ...] = (
+        self.tasks = self._task_invariants(given)
+        self.secrecy = nodes.SecretsOnlyWhereNeeded(history)
+        self.trust = Trust(history)
+        self.released = AddressesAreReleased(given)
+        self._interested: dict[frozenset[type], list[HistoryInvariant]] = {}
+        """The invariants that follow changes of these kinds of objects."""
+        self.stream.on_each(self.on_applied)
+        self._is_stopped = False
+        self.stream.on_first(self.on_committed)
+        for invariant in self.invariants:
+            invariant.announce = announce
+
+    def _task_invariants(self, given: AddressesAreUnique) -> tuple[HistoryInvariant, ...]:
+        history = self._history
+        return (
             StatesOnlyMoveForward(history),
             OneLiveTaskPerSlot(history),
             JobsStayWithinLimits(history, self.raft.most_wins),
@@ -140,16 +154,6 @@ class Monitor:
             replicas.ServicesHaveDesiredTasks(history),
             replicas.DelayedTasksAreStarted(history),
         )
-        self.secrecy = nodes.SecretsOnlyWhereNeeded(history)
-        self.trust = Trust(history)
-        self.released = AddressesAreReleased(given)
-        self._interested: dict[frozenset[type], list[HistoryInvariant]] = {}
-        """The invariants that follow changes of these kinds of objects."""
-        self.stream.on_each(self.on_applied)
-        self._is_stopped = False
-        self.stream.on_first(self.on_committed)
-        for invariant in self.invariants:
-            invariant.announce = announce
 
     @property
     def invariants(self) -> tuple[Invariant, ...]:
