@@ -15,7 +15,7 @@ RESULTS = ROOT / "results"
 INDEX = RESULTS / "README.md"
 PAGES = sorted(set(RESULTS.rglob("*.md")) - {INDEX})
 ORIGIN = re.compile(
-    r"Written by `(?:make \w+|python -m (\S+)[^`]*)` at commit `[0-9a-f]{8,}` "
+    r"(?:Written|Measured) by `(?:make \w+|python -m (\S+)[^`]*)` at commit `[0-9a-f]{8,}` "
     r"\((?:before )?engine \d+"
 )
 
