@@ -226,9 +226,13 @@ class WorkStaysWithinBounds(TimedCheck):
         causes = self.history.elections() + self._registrations[item.id]
         if isinstance(item, Volume):  # each session may report its release again
             causes += self._registrations.total()
+        is_rejected = isinstance(item, Task) and item.status.state == TaskState.REJECTED
+        if isinstance(item, Task) and is_rejected:
+            # in each session its node reports the time of the first rejection again
+            causes += self._registrations[item.node_id]
         if self._rewrites[item.id] > causes + (0 if isinstance(item, Task) else self._calls):
             self.fail(f"{_name_of(item)} is written again though it hasn't changed")
-        elif isinstance(item, Task) and item.status.state == TaskState.REJECTED:
+        elif is_rejected:
             self.excuse(Quirk.TASK_IS_REJECTED_AGAIN)
 
     def _check_write(self, item: StoredObject) -> None:
