@@ -301,3 +301,12 @@ def test_a_node_needs_not_be_prompt_while_tcp_repeats_a_frame_of_a_past_fault(mo
     loss = "{at: 2s, link: {from: m1, to: w1, oneway: true, loss: 30%}, for: 300ms}"
     scaling = ("{at: 2s, scale: {web: 4}}", "{at: 4s, scale: {web: 6}}")
     assert violations(simswarm.run(swarm("", loss, *scaling, until=7)), PROMPTNESS) == ""
+
+
+def test_a_rejected_task_may_be_written_again_in_each_session_of_its_node():
+    """The agent reports the time of the first rejection, and the enforcer that of the last one."""
+    too_large = 'mode: global, resources: {reservations: {cpus: "99"}}, restart_policy: {delay: 1m}'
+    crashes = (f"{{at: {at}s, crash: w1, for: 200ms}}" for at in range(1, 38, 9))
+    run = simswarm.run(swarm(too_large, *crashes, cluster="node: {boot: 0s}", until=39))
+    assert violations(run, WORK) == ""
+    assert "task is rejected again" in run.result["outcome"]["quirks"]
