@@ -119,11 +119,11 @@ class FinishedSeeds:
         self.totals.add(Totals(**kept, failed=failed))
 
     def add(self, chunk: Chunk, totals: Totals) -> None:
-        """Record a finished chunk."""
-        self._chunks[chunk.first] = chunk.count
+        """Record the seeds that were run: a violation may have ended the chunk early."""
+        self._chunks[chunk.first] = totals.runs
         self.totals.add(totals)
         if self._journal is not None:
-            row = {"first": chunk.first, "count": chunk.count, **asdict(totals)}
+            row = {"first": chunk.first, "count": totals.runs, **asdict(totals)}
             self._journal.add([row])
 
     def end(self, reason: str) -> None:
@@ -138,7 +138,9 @@ class FinishedSeeds:
             if at in self._chunks:
                 at += self._chunks[at]
                 continue
-            size = min(chunk_size, last - at + 1)
+            size = 1
+            while size < chunk_size and at + size <= last and at + size not in self._chunks:
+                size += 1
             yield at, size
             at += size
 

@@ -133,6 +133,15 @@ def test_keep_going_collects_distinct_violations():
     assert search.distinct == [(3, "third", "seed 3"), (5, "fifth", "seed 5")]
 
 
+def test_a_resumed_search_runs_the_seeds_after_a_violation_once(tmp_path):
+    stopped = Search(TwoBugs(), 1, 12, folder=tmp_path)
+    for chunk in (Chunk(stopped.target, 1, 4), Chunk(stopped.target, 5, 4)):
+        stopped.done.add(chunk, run_chunk(chunk))
+    again = searched(Search(TwoBugs(), 1, 12, keep_going=True, folder=tmp_path))
+    assert again.totals.runs == 12
+    assert sorted(seed for seed, _, _ in again.totals.failed) == [3, 5, 6, 9, 10, 12]
+
+
 class Dying(Executor):
     """An executor whose second order kills its worker."""
 
