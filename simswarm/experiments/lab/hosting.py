@@ -42,6 +42,8 @@ class Group(Protocol):
     """Exceptions that were logged, or have ended only a thread or a task."""
     shared_packages: tuple[str, ...]
     """Packages of the program of which all members have the same copy."""
+    changed_variable: str
+    """A variable that several members or boots have shared, and that has changed; or empty."""
 
     def boot(self, setup: Setup) -> HostedNode: ...
     def has_data(self, packet: bytes) -> bool: ...

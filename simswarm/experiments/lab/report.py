@@ -40,6 +40,8 @@ class Report:
     exceptions: Counter[str] = field(default_factory=Counter)
     """Exceptions that a program has logged, or that have ended one of its threads or tasks."""
     shared_packages: tuple[str, ...] = ()
+    shared_state: str = ""
+    """The message of a run in which a program has changed a variable that its members share."""
     is_out_of_time: bool = False
 
     def add(self, outcome: Outcome) -> None:
@@ -50,6 +52,8 @@ class Report:
         self.counters.update(outcome.counters)
         self.exceptions.update(outcome.exceptions)
         self.shared_packages = outcome.shared_packages
+        if outcome.verdict == UNCHECKED and outcome.message:
+            self.shared_state = outcome.message
 
     @property
     def counterexample(self) -> Finding | None:
@@ -64,7 +68,11 @@ class Report:
     @property
     def why_undecided(self) -> str:
         """The reason why a hunt without a violation shows nothing; empty if it is decided."""
-        if self.findings or self.verdicts[HELD]:
+        if self.findings:
+            return ""
+        if self.shared_state:
+            return self.shared_state
+        if self.verdicts[HELD]:
             return ""
         if not self.runs:
             return "the CPU time was over before the first run had ended"

@@ -5,8 +5,9 @@
     at last   the history is judged
 
 Verdicts are those of our own hunts (`held`, `violated`, `not recoverable`, `unknown`), and
-`unchecked`: no answered read followed an acknowledged write although nothing was violated, or the
-violation of an ignored invariant has ended the run.
+`unchecked`: no answered read followed an acknowledged write although nothing was violated, the
+violation of an ignored invariant has ended the run, or a program has changed a shared variable.
+Only in the last case does the outcome have a message.
 
 Invariants:
     I1. Equal plans give equal outcomes, digests included, if equal inputs lead to equal effects.
@@ -278,6 +279,11 @@ class LabTrial(Trial):
             outcome = dataclasses.replace(outcome, verdict=UNCHECKED, invariant="", message="")
         if self.group is None:
             return outcome
+        name = self.group.changed_variable
+        if name and not outcome.violated and UNSHARED not in self._ignore:
+            message = f"the program has changed `{name}`, which all members share and no crash "
+            message += "resets; create it in main(), or import its module there"
+            outcome = dataclasses.replace(outcome, verdict=UNCHECKED, message=message)
         exceptions, shared = dict(self.group.exceptions), self.group.shared_packages
         return dataclasses.replace(outcome, exceptions=exceptions, shared_packages=shared)
 

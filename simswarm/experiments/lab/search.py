@@ -37,7 +37,7 @@ from simswarm.experiments.lab.planning import (
 )
 from simswarm.experiments.lab.recorder import MAX_STEPS, record
 from simswarm.experiments.lab.report import Report
-from simswarm.experiments.lab.run import Promises, Subject, subject_of
+from simswarm.experiments.lab.run import UNCHECKED, Promises, Subject, subject_of
 from simswarm.experiments.lab.tracebacks import kind_of_exception
 from simswarm.experiments.lab.watching import ENDLESS
 from simswarm.swarm.base.entropy import Entropy
@@ -245,7 +245,8 @@ def _play_while_serving(runner: _Runner, plan: Plan) -> tuple[Plan, Outcome]:
     outcome = runner.play(plan)
     has_written = outcome.counters["writes before the recovery"] > 0
     has_recovered = outcome.verdict == HELD and not outcome.counters["stalled runs"]
-    if outcome.violated or (has_written and has_recovered):
+    has_shared_state = outcome.verdict == UNCHECKED and outcome.message
+    if outcome.violated or has_shared_state or (has_written and has_recovered):
         return plan, outcome
     calm = without_faults(plan)
     serving = runner.play(calm)

@@ -16,6 +16,7 @@ from simswarm.experiments.lab.process.imports import Shared
 from simswarm.experiments.lab.process.machine import Machine, Program, Surroundings
 from simswarm.experiments.lab.process.network import Repeats, decode_packet
 from simswarm.experiments.lab.process.seam import Seam
+from simswarm.experiments.lab.process.shared_state import Contents, contents_of
 from simswarm.experiments.lab.vocabulary import Setup
 from simswarm.swarm.base.effects import Channel, Effect, Input, PeerLost
 from simswarm.swarm.base.time import Now
@@ -41,11 +42,15 @@ class MachineGroup:
         self._boots: list[Machine] = []
         self._up: dict[str, Machine] = {}
         self._without_power: set[str] = set()
+        self.changed_variable = ""
+        self._first_contents = self._shared_contents()
         world.observers.append(self)
 
     def boot(self, setup: Setup) -> Machine:
         """Return the next boot of a member."""
         name = setup.name
+        if any(earlier.setup.name == name for earlier in self._boots):
+            self._compare_shared_contents()
         surroundings = Surroundings(
             self._seam,
             self._shared,
@@ -86,6 +91,20 @@ class MachineGroup:
                 error.__cause__ = error.__context__ = None
                 traceback.clear_frames(error.__traceback__)
                 raise
+            if len(self._boots) > 1:
+                self._compare_shared_contents()
+
+    def _shared_contents(self) -> Contents:
+        shared = self._shared
+        # a test's `assert` refers to pytest, and through it to all other tests
+        skipped = shared.packages.difference(shared.imported_early) | {"pytest", "_pytest"}
+        return contents_of(shared.adapter, skipped, self._seam.originals())
+
+    def _compare_shared_contents(self) -> None:
+        if not self.changed_variable:
+            first, now = self._first_contents, self._shared_contents()
+            changed = (name for name in first | now if first.get(name) != now.get(name))
+            self.changed_variable = next(changed, "")
 
     def _close(self) -> None:
         for machine in self._boots:

@@ -39,6 +39,7 @@ class Shared(NamedTuple):
     """Packages that are shared only because the adapter has imported them outside `main`."""
     locks: tuple[tuple[object, str], ...]
     """The owners and names of the real locks in the adapter's module and in those packages."""
+    adapter: type
 
 
 def shared_code(adapter: type, extensions: tuple[str, ...]) -> Shared:
@@ -65,7 +66,7 @@ def shared_code(adapter: type, extensions: tuple[str, ...]) -> Shared:
         if type(value) in REAL_LOCKS
     )
     return Shared(
-        frozenset((*packages, *early)), frozenset((*own, "__main__")), tuple(early), locks
+        frozenset((*packages, *early)), frozenset((*own, "__main__")), tuple(early), locks, adapter
     )
 
 

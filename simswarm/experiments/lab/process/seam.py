@@ -145,6 +145,10 @@ class Seam:
             interrupt, self._interrupt = self._interrupt, None
             raise interrupt
 
+    def originals(self) -> dict[int, object]:
+        """Return the replaced functions and classes, by the ids of their replacements."""
+        return {id(replacement): original for _, _, original, replacement in self._changes}
+
     def enter(self, calls: Calls, variables: list[Variable], scheduler: Scheduler) -> None:
         """Give the standard library to a machine."""
         if not self._calls:
