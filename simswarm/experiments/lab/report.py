@@ -10,11 +10,19 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from simswarm.experiments.hunt.raft.kv_state_machine import APPEND, OPS
 from simswarm.experiments.hunt.raft.plan import Plan
 from simswarm.experiments.hunt.raft.run import HELD, NOT_RECOVERABLE, UNKNOWN, VIOLATED, Outcome
 from simswarm.experiments.lab.finding import Finding
 from simswarm.experiments.lab.planning import PlanOptions
-from simswarm.experiments.lab.run import UNCHECKED, Subject
+from simswarm.experiments.lab.run import (
+    KEPT,
+    LINEARIZABLE,
+    ONCE,
+    RULES_OF_VIEWS,
+    UNCHECKED,
+    Subject,
+)
 from simswarm.experiments.lab.tracebacks import kind_of_exception
 from simswarm.report.viewer import Page
 from simswarm.swarm.base.errors import InvalidSpec
@@ -72,6 +80,8 @@ class Report:
             return ""
         if self.shared_state:
             return self.shared_state
+        if self.runs and not self._has_checked_safety():
+            return "nothing was checked: all checks of these answers and views are ignored"
         if self.verdicts[HELD]:
             return ""
         if not self.runs:
@@ -84,6 +94,14 @@ class Report:
         if self.subject.ignore:
             return "no run came to its end with an acknowledged write and a later read"
         return "no run with faults had an acknowledged write and a later read"
+
+    def _has_checked_safety(self) -> bool:
+        checks = {KEPT, LINEARIZABLE}
+        if APPEND in (self.options.clients.ops or OPS):
+            checks.add(ONCE)
+        if self.counters["views"]:
+            checks.update(RULES_OF_VIEWS)
+        return not checks.issubset(self.subject.ignore)
 
     @property
     def plan(self) -> Plan | None:

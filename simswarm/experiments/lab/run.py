@@ -56,12 +56,14 @@ CLIENTS_TOLD_APART = 9
 """Pieces end in `CLIENT.NUMBER `: with one digit for the client none is part of another."""
 ONCE, KEPT, LINEARIZABLE = "exactly once", "nothing acknowledged is lost", "linearizable"
 UNSHARED = "members share no state"
-INVARIANTS = (
-    *(NO_EXCEPTION, HANGS, ENDLESS, "answers", "valid replies", ONCE, KEPT, LINEARIZABLE, UNSHARED),
-    *(*LIVENESS, "views show commits", "a stable leader"),
+RULES_OF_VIEWS = (
     *("election safety", "log matching", "leader completeness", "state machine safety"),
     *("terms and commits never decrease", "commits need a current-term entry"),
     "committed entries are durable",
+)
+INVARIANTS = (
+    *(NO_EXCEPTION, HANGS, ENDLESS, "answers", "valid replies", ONCE, KEPT, LINEARIZABLE, UNSHARED),
+    *(*LIVENESS, "views show commits", "a stable leader", *RULES_OF_VIEWS),
 )
 
 

@@ -7,7 +7,7 @@ import pytest
 from simswarm import lab
 from simswarm.experiments.hunt.planfile import Finding, write
 from simswarm.experiments.hunt.raft.plan import BadClock, Crash, Isolate, Reset
-from simswarm.experiments.lab import search
+from simswarm.experiments.lab import run, search
 from simswarm.experiments.lab.planning import PlanOptions, plan_for_seed
 from simswarm.swarm.base.errors import InvalidSpec
 
@@ -222,3 +222,35 @@ def test_a_member_without_a_view_is_checked_when_it_shows_one():
     plan = lab.Plan(members=1, faults=(Crash(100, "m1", "nothing", 10),))
     assert lab.play(node([(1, "a")]), plan).invariant == "progress"
     assert lab.play(node([]), plan).invariant == "committed entries are durable"
+
+
+HISTORY = ["linearizable", "nothing acknowledged is lost", "exactly once"]
+
+
+class Viewed(InMemory):
+    log = ()
+
+    def serve(self, request):
+        self.log += ((1, request.data),)
+        return super().serve(request)
+
+    def view(self):
+        return lab.View(1, True, list(self.log), len(self.log))
+
+
+@pytest.mark.parametrize(
+    ("node", "ignore", "ops", "is_checked"),
+    [
+        (InMemory, HISTORY, None, False),
+        (InMemory, HISTORY[:2], ("read", "write"), False),
+        (InMemory, HISTORY[:2], None, True),
+        (InMemory, HISTORY[1:], None, True),
+        (Viewed, HISTORY, None, True),
+        (Viewed, [*HISTORY, *run.RULES_OF_VIEWS], None, False),
+    ],
+)
+def test_a_hunt_that_checks_neither_answers_nor_views_is_undecided(node, ignore, ops, is_checked):
+    settings = {"assumes": lab.Assumes(crash="never"), "clients": lab.Clients(ops)}
+    report = hunt(node, seeds=2, ignore=ignore, **settings)
+    assert report.held is is_checked
+    assert ("nothing was checked" in report.why_undecided) is not is_checked
