@@ -263,3 +263,10 @@ def test_other_real_threads_keep_the_real_standard_library(tmp_path):
     results_of(lambda _: (asked.release(), answered.acquire()))
     thread.join()
     assert os.listdir(tmp_path) == ["real"]
+
+
+def test_a_handler_of_signals_is_accepted_but_no_signal_can_be_sent():
+    assert results_of(lambda _: signal.signal(signal.SIGTERM, print)) == [signal.SIG_DFL]
+    for send in (lambda _: signal.alarm(1), lambda _: os.kill(os.getpid(), signal.SIGTERM)):
+        with pytest.raises(lab.NotSimulated):
+            results_of(send)
