@@ -51,6 +51,8 @@ class Report:
     shared_state: str = ""
     """The message of a run in which a program has changed a variable that its members share."""
     is_out_of_time: bool = False
+    unfinished_seed: int | None = None
+    """The seed whose run was cut off by the limit of CPU time."""
 
     def add(self, outcome: Outcome) -> None:
         """Add the result of one run."""
@@ -80,6 +82,9 @@ class Report:
             return ""
         if self.shared_state:
             return self.shared_state
+        if (seed := self.unfinished_seed) is not None:
+            hint = "it may stall or flood, so try that seed without a limit"
+            return f"the CPU time was over before the run of seed {seed} had ended; {hint}"
         if self.runs and not self._has_checked_safety():
             return "nothing was checked: all checks of these answers and views are ignored"
         if self.verdicts[HELD]:
@@ -161,7 +166,8 @@ class Report:
         if self.subject.ignore:
             yield f"  not checked, because it is ignored: {', '.join(self.subject.ignore)}"
         if self.is_out_of_time:
-            yield "  the hunt has ended at its limit of CPU time"
+            during = "" if self.unfinished_seed is None else f", in seed {self.unfinished_seed}"
+            yield f"  the hunt has ended at its limit of CPU time{during}"
         if self.shared_packages:
             shared = f"all members and boots share one copy of {', '.join(self.shared_packages)}"
             yield f"  warning: {shared}; import it in main() to give each its own"

@@ -6,6 +6,7 @@ Invariants:
     I1. A violation is reported only if a second run of its plan shows it, too; otherwise the report
         says that the node is not deterministic.
     I2. A hunt holds only if the node has served clients for every seed, with its faults or without.
+    I3. A hunt holds only if every run that it has begun has ended.
 
 Not here: a single run (`run.py`), the text of a report (`report.py`).
 """
@@ -50,6 +51,8 @@ MAX_DELAY = 3_000_000
 SEEDS = 200
 SEARCH_SHARE = 2 / 3
 """The share of the CPU time after which a hunt with findings begins to shrink them."""
+OVERTIME_FACTOR, MIN_OVERTIME = 2, 1.0
+"""A hunt that would hold lets its last seed end: in twice the time of its slowest, or a second."""
 PROGRESS_SECONDS = 5.0
 AFTER_POWER_LOSS = ", after a power loss"
 
@@ -118,7 +121,8 @@ def hunt(
         promises: `safety` doesn't require that the group recovers from its faults.
         ignore: Invariants that aren't checked, so that they don't hide others.
         keep_going: Go on after a violation, and return a finding for each kind.
-        cpu: This process's CPU time for searching and shrinking, in seconds or as `"2m"`.
+        cpu: This process's CPU time for searching and shrinking, in seconds or as `"2m"`. The
+            last run may exceed it a little; if it still doesn't end, the hunt doesn't hold.
         budget: Maximum number of runs for shrinking a failing plan.
         step_budget: Shrink with fewer runs if they would take more steps than this, supposing
             that each is as long as the failing one.
@@ -187,16 +191,22 @@ def _search(
     keep_going: bool,
 ) -> None:
     """Add the runs of these seeds to a report, and the shortest failing run of each kind."""
-    began = time.process_time()
+    began, slowest = time.process_time(), 0.0
     found: dict[str, Finding] = {}
     try:
         for seed in seeds:
             runner.deadline = began + seconds * (SEARCH_SHARE if found else 1)
+            if (start := time.process_time()) > runner.deadline:
+                report.is_out_of_time = True
+                return
+            if report.held:
+                runner.deadline += max(MIN_OVERTIME, OVERTIME_FACTOR * slowest)
             counts = "; ".join(f"{one.count} × {kind}" for kind, one in found.items())
             runner.activity = f"run {report.runs + 1}; {counts or 'nothing found so far'}"
             options = report.options._replace(members=Entropy(seed, "/size").choice(sizes))
             plan, outcome = _play_while_serving(runner, plan_for_seed(seed, options))
             report.add(outcome)
+            slowest = max(slowest, time.process_time() - start)
             if not outcome.violated:
                 continue
             new = _classify(runner.subject, plan, outcome)
@@ -209,7 +219,7 @@ def _search(
             if not keep_going:
                 return
     except _OutOfTime:
-        report.is_out_of_time = True
+        report.is_out_of_time, report.unfinished_seed = True, seed
 
 
 def _kind(outcome: Outcome) -> str:

@@ -1,6 +1,7 @@
 """Assumptions, clients, and hunts that go on after a violation."""
 
 import time
+from unittest.mock import Mock
 
 import pytest
 
@@ -254,3 +255,44 @@ def test_a_hunt_that_checks_neither_answers_nor_views_is_undecided(node, ignore,
     report = hunt(node, seeds=2, ignore=ignore, **settings)
     assert report.held is is_checked
     assert ("nothing was checked" in report.why_undecided) is not is_checked
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    """Replace the hunt's CPU time by a list with one number."""
+    now = [0.0]
+    monkeypatch.setattr(search, "time", Mock(monotonic=time.monotonic, process_time=lambda: now[0]))
+    return now
+
+
+@pytest.mark.parametrize(("step", "invariant"), [(1.0, ""), (1e-5, "progress")])
+def test_the_cpu_limit_does_not_hide_a_run_that_stalls(clock, step, invariant):
+    class StallsLater(InMemory):
+        def step(self, given, now):
+            if not clock[0]:
+                return super().step(given, now)
+            clock[0] += step
+            return [lab.Timer("again", 10)]
+
+    def seeds():
+        yield 0
+        clock[0] = 9.999
+        yield 7
+
+    report = hunt(StallsLater, seeds=seeds(), cpu=10, assumes=lab.Assumes(crash="never"))
+    assert (report.held, report.invariant) == (False, invariant)
+    assert "seed 7" in str(report)
+
+
+def test_a_usual_run_is_finished_after_the_cpu_limit(clock):
+    class Ticks(InMemory):
+        def step(self, given, now):
+            clock[0] += 1e-4
+            return [*super().step(given, now), lab.Timer("again", 1)]
+
+    report = hunt(Ticks, seeds=None, cpu="1ms", assumes=lab.Assumes(crash="never"))
+    assert "seed 0" in report.why_undecided
+    clock[0] = 0
+    report = hunt(Ticks, seeds=None, cpu=1, assumes=lab.Assumes(crash="never"))
+    assert report.held
+    assert "limit of CPU time" in str(report)
