@@ -53,6 +53,8 @@ class Report:
     is_out_of_time: bool = False
     unfinished_seed: int | None = None
     """The seed whose run was cut off by the limit of CPU time."""
+    not_simulated: str = ""
+    """The message of a `NotSimulated` that has ended searching or shrinking after a finding."""
 
     def add(self, outcome: Outcome) -> None:
         """Add the result of one run."""
@@ -168,6 +170,8 @@ class Report:
         if self.is_out_of_time:
             during = "" if self.unfinished_seed is None else f", in seed {self.unfinished_seed}"
             yield f"  the hunt has ended at its limit of CPU time{during}"
+        if self.not_simulated:
+            yield f"  the hunt has ended early: {self.not_simulated}"
         if self.shared_packages:
             shared = f"all members and boots share one copy of {', '.join(self.shared_packages)}"
             yield f"  warning: {shared}; import it in main() to give each its own"

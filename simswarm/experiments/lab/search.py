@@ -16,8 +16,8 @@ from __future__ import annotations
 import math
 import sys
 import time
-from collections.abc import Callable, Collection, Iterable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from functools import cache
 from itertools import count
 
@@ -29,7 +29,7 @@ from simswarm.experiments.lab.adapter import NO_EXCEPTION
 from simswarm.experiments.lab.assumptions import Assumes, Clients, with_defaults
 from simswarm.experiments.lab.finding import Finding
 from simswarm.experiments.lab.hangs import HANGS
-from simswarm.experiments.lab.hosting import Hosted, NodeKind, defaults_of
+from simswarm.experiments.lab.hosting import Hosted, NodeKind, NotSimulated, defaults_of
 from simswarm.experiments.lab.planning import (
     PlanOptions,
     plan_for_seed,
@@ -129,7 +129,8 @@ def hunt(
         progress: Gets a line every five seconds; by default it goes to stderr.
 
     Raises:
-        InvalidSpec: an argument is wrong, or a program uses something that isn't simulated.
+        InvalidSpec: an argument is wrong, or a program uses something that isn't simulated
+            before anything was found.
     """
     sizes = [members] if isinstance(members, int) else list(members)
     if not sizes or min(sizes) < 1:
@@ -144,12 +145,9 @@ def hunt(
     chosen = range(seeds) if isinstance(seeds, int) else seeds
     report = Report(runner.subject, options)
     try:
-        _search(runner, report, chosen, sizes, seconds, keep_going=keep_going)
-        for number, finding in enumerate(report.findings):
-            now = time.process_time()
-            runner.deadline = now + (end - now) / (len(report.findings) - number)
-            runs = budget if step_budget is None else step_budget // max(finding.outcome.steps, 1)
-            _shrink(runner, finding, min(budget, runs), sizes, options.assumes)
+        with _keeping_findings(report):
+            _search(runner, report, chosen, sizes, seconds, keep_going=keep_going)
+        _shrink_findings(runner, report, sizes, end, budget, step_budget)
     except KeyboardInterrupt as interrupt:
         for finding in report.findings:
             interrupt.add_note(f"found so far, at seed {finding.seed}: {finding.kind}")
@@ -157,6 +155,34 @@ def hunt(
     if not report.runs and not report.is_out_of_time:
         raise InvalidSpec(f"lab: a hunt needs at least one seed, found seeds={seeds!r}")
     return report
+
+
+def _shrink_findings(
+    runner: _Runner,
+    report: Report,
+    sizes: Sequence[int],
+    end: float,
+    budget: int,
+    step_budget: int | None,
+) -> None:
+    """Shrink each finding in an equal share of the CPU time until `end`."""
+    for number, finding in enumerate(report.findings):
+        now = time.process_time()
+        runner.deadline = now + (end - now) / (len(report.findings) - number)
+        runs = budget if step_budget is None else step_budget // max(finding.outcome.steps, 1)
+        with _keeping_findings(report):
+            _shrink(runner, finding, min(budget, runs), sizes, report.options.assumes)
+
+
+@contextmanager
+def _keeping_findings(report: Report) -> Iterator[None]:
+    """Put a `NotSimulated` into the report if raising it would lose findings."""
+    try:
+        yield
+    except NotSimulated as refusal:
+        if not report.findings:
+            raise
+        report.not_simulated = refusal.message.removeprefix("lab: ")
 
 
 def _options(

@@ -247,3 +247,26 @@ def test_the_how_to_finds_a_lost_write_in_pysyncobj(tmp_path):
     for part in (part for line in quoted for part in line.split("…")):
         assert part in done.stdout
     assert "was acknowledged to client" in python("pytest", ".simswarm/lab").stdout
+
+
+@pytest.mark.parametrize("forks_at", [2, 4], ids=["searching", "shrinking"])
+def test_findings_are_kept_if_a_later_run_uses_what_is_not_simulated(forks_at):
+    class Forks(Alone):
+        runs = 0
+
+        @classmethod
+        def lab_group(cls, world, plan):
+            cls.runs += 1
+            return super().lab_group(world, plan)
+
+        def main(self):
+            if self.runs == forks_at:
+                os.fork()
+            raise KeyError("gone")
+
+    report = lab.hunt(Forks, **CALM | {"seeds": 3}, keep_going=True)
+    assert report.invariant == "no exception"
+    assert "os.fork" in str(report)
+    Forks.runs = forks_at - 1
+    with pytest.raises(lab.NotSimulated):
+        lab.hunt(Forks, **CALM, keep_going=True)
