@@ -34,7 +34,7 @@ class Finding:
 
     subject: Subject
     kind: str
-    """The invariant, with the place of an exception, and with a note if it takes a power loss."""
+    """The invariant, the place of an exception, and a note if the plan doesn't fail with kills."""
     original: Plan
     """The generated plan."""
     plan: Plan

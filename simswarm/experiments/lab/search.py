@@ -235,7 +235,7 @@ def _search(
             slowest = max(slowest, time.process_time() - start)
             if not outcome.violated:
                 continue
-            new = _classify(runner.subject, plan, outcome)
+            new = _classify(runner, plan, outcome)
             new.seed, new.run = seed, report.runs
             if old := found.get(new.kind):
                 new = min(old, new, key=lambda one: one.outcome.steps)
@@ -254,20 +254,27 @@ def _kind(outcome: Outcome) -> str:
     return outcome.invariant
 
 
-def _classify(subject: Subject, plan: Plan, outcome: Outcome) -> Finding:
+def _classify(runner: _Runner, plan: Plan, outcome: Outcome) -> Finding:
     """Return the finding of a failing run.
 
     A program that never syncs fails after most power losses, which would hide its other bugs. So
-    its plan is tried with kills in their place, and counts as another kind if it needs them.
+    its plan is tried with kills in their place. If that run fails in any way, it counts instead;
+    otherwise the failure is of another kind. Kills also change the timing, so this proves no cause.
     """
+    subject = runner.subject
+    unclassified = Finding(subject, _kind(outcome), plan, plan, outcome)
     kills = Assumes(crash="kill").restrict(plan)
     if (
         not isinstance(subject.node, Hosted)
         or kills == plan
         or outcome.invariant in (HANGS, ENDLESS)
     ):
-        return Finding(subject, _kind(outcome), plan, plan, outcome)
-    if (killed := subject.play(kills)).violated:
+        return unclassified
+    try:
+        killed = runner.play(kills)
+    except (_OutOfTime, NotSimulated):
+        return unclassified
+    if killed.violated:
         return Finding(subject, _kind(killed), kills, kills, killed)
     return Finding(subject, _kind(outcome) + AFTER_POWER_LOSS, plan, plan, outcome)
 

@@ -296,3 +296,26 @@ def test_a_usual_run_is_finished_after_the_cpu_limit(clock):
     report = hunt(Ticks, seeds=None, cpu=1, assumes=lab.Assumes(crash="never"))
     assert report.held
     assert "limit of CPU time" in str(report)
+
+
+def test_the_run_with_kills_in_place_of_power_losses_ends_at_the_cpu_limit(clock):
+    plans = []
+
+    class Fails(lab.Process):
+        @classmethod
+        def lab_group(cls, world, plan):
+            plans.append(plan)
+            clock[0] = 100
+            return super().lab_group(world, plan)
+
+        def main(self):
+            raise KeyError("gone")
+
+        def serve(self, command):
+            pass
+
+    (finding,) = hunt(Fails, seeds=[1], cpu=10).findings
+    with_kills = lab.Assumes(crash="kill").restrict(finding.original)
+    assert with_kills != finding.original
+    assert with_kills not in plans
+    assert "power loss" not in finding.kind
