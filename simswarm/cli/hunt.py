@@ -252,14 +252,20 @@ def _budget(text: str | None) -> float | None:
 def _range(seeds: str | None, *, endless: bool) -> tuple[int, int]:
     if seeds is None:
         return 1, (MAX_SEEDS if endless else SEEDS_WITHOUT_BUDGET)
+    chosen = read_seed_range(seeds, start=1)
+    return chosen[0], chosen[-1]
+
+
+def read_seed_range(seeds: str, *, start: int) -> range:
+    """Parse `--seeds A..B`, or `--seeds N` for N seeds from `start` on."""
     first, dots, last = seeds.partition("..")
     try:
-        low, high = (int(first), int(last)) if dots else (1, int(first))
+        low, high = (int(first), int(last)) if dots else (start, start + int(first) - 1)
     except ValueError:
-        raise InvalidUsage(f"--seeds {seeds}: a number, or such as 1001..2000") from None
+        raise InvalidUsage(f"--seeds {seeds}: a number, or a range such as 1001..2000") from None
     if not 0 <= low <= high:
         raise InvalidUsage(f"--seeds {seeds}: the first seed must not be above the last")
-    return low, high
+    return range(low, high + 1)
 
 
 def _list_mutants() -> None:

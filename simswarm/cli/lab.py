@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from simswarm.cli.exits import FAILED, OK, UNDECIDED, InvalidUsage, guarded, sigterm_interrupts
+from simswarm.cli.hunt import read_seed_range
 from simswarm.cli.progress import activity
 from simswarm.cli.state import put, put_result, say, state, warn
 from simswarm.userfiles import check_writable, make_folder, remove_file, write_file
@@ -72,7 +73,7 @@ def hunt(
             report = lab.hunt(
                 _load_class(Path(file), name) if name else lab.maelstrom(file, extensions=packages),
                 members=members,
-                seeds=None if seeds is None else _seeds(seeds),
+                seeds=None if seeds is None else read_seed_range(seeds, start=0),
                 cpu=cpu,
                 max_election_timeout=max_election_timeout,
                 assumes=lab.Assumes(**assumptions),
@@ -96,15 +97,6 @@ def _fix_hash_seed() -> None:
     if state.owns_process and os.name == "posix" and not os.environ.get("PYTHONHASHSEED"):
         command = [sys.executable, *sys.orig_argv[1:]]
         os.execve(sys.executable, command, os.environ | {"PYTHONHASHSEED": "0"})
-
-
-def _seeds(text: str) -> range:
-    match text.split(".."):
-        case [count] if count.isdecimal():
-            return range(int(count))
-        case [first, last] if first.isdecimal() and last.isdecimal():
-            return range(int(first), int(last) + 1)
-    raise InvalidUsage(f"--seeds is a number, or a range such as 7..20; found {text!r}")
 
 
 def _load_class(file: Path, name: str) -> Any:

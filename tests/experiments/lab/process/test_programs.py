@@ -217,6 +217,8 @@ def test_any_node_of_maelstrom_may_answer_and_answers_are_checked(tmp_path, star
         ("primary.py --ops read,append", 2, "neither append"),
         ("primary.py --crash kil", 2, "'kill'"),
         ("primary.py --seeds many", 2, "a range"),
+        ("primary.py --seeds 5..2", 2, "must not be above the last"),
+        ("primary.py --members 1 --seeds 2", 1, "seed 0, run 1"),
         ("missing.py:Member", 2, "no Python file"),
     ],
 )
