@@ -215,7 +215,7 @@ def _report(grades: Sequence[Grade], path: Path, *, isolated: bool) -> None:
     lines = []
     for grade, page in zip(grades, pages, strict=True):
         reason = grade.failure or f"{grade.report.runs} runs"
-        where = f" ({page})" if grade.report.counterexample else ""
+        where = f" ({page})" if grade.report.findings else ""
         verdict = "FAIL" if grade.failure else "PASS"
         lines.append(f"  {verdict}  {grade.stage.name:<{width}}  {reason}{where}")
     put_result(results, lambda: put("\n".join([*lines, f"{score:g} of {most:g} points: {path}"])))

@@ -68,14 +68,9 @@ class Report:
             self.shared_state = outcome.message
 
     @property
-    def counterexample(self) -> Finding | None:
-        """The first finding, to which `plan`, `invariant`, the page and the test belong."""
-        return self.findings[0] if self.findings else None
-
-    @property
     def held(self) -> bool:
         """True if no run violated an invariant, and at least one could be judged."""
-        return self.counterexample is None and not self.why_undecided
+        return not self.findings and not self.why_undecided
 
     @property
     def why_undecided(self) -> str:
@@ -112,13 +107,13 @@ class Report:
 
     @property
     def plan(self) -> Plan | None:
-        """The smallest failing plan."""
-        return self.counterexample.plan if self.counterexample else None
+        """The smallest plan of the first finding."""
+        return self.findings[0].plan if self.findings else None
 
     @property
     def invariant(self) -> str:
-        """The violated invariant; empty if there is none."""
-        return self.counterexample.outcome.invariant if self.counterexample else ""
+        """The invariant of the first finding; empty if there is none."""
+        return self.findings[0].outcome.invariant if self.findings else ""
 
     def check(self) -> None:
         """Raise an error if a run violated an invariant, or none could be judged.

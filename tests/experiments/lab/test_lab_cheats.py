@@ -58,7 +58,7 @@ def test_a_correct_raft_passes_every_stage(stage):
 @pytest.mark.parametrize("cheat", [*FINDINGS, cheats.SharesAndChatters])
 def test_a_hunt_finds_a_cheat_with_a_plan_that_shows_it_again(cheat, promises):
     report = lab.hunt(cheat, promises=promises, budget=0)
-    assert report.counterexample is not None
+    assert report.findings
     assert lab.play(cheat, report.plan, promises=promises).invariant == report.invariant
 
 

@@ -57,7 +57,7 @@ def test_the_report_shows_the_faulty_step(mistake, evidence):
 def test_the_page_has_the_violation_and_the_messages(tmp_path):
     report = report_of("an old vote counts")
     page = report.save_page(tmp_path / "found.html").read_text()
-    assert report.counterexample.outcome.message in page
+    assert report.findings[0].outcome.message in page
     assert "request_vote term=1" in page
     assert escape(report.as_test()) in page
 
@@ -236,7 +236,7 @@ class Exits(Primary):
 @pytest.mark.parametrize(("members", "left"), [(4, 4), (range(2, 9), 2)])
 def test_a_group_shrinks_only_to_sizes_that_were_asked_for(members, left):
     report = lab.hunt(Exits, members=members)
-    assert report.counterexample.original.members > 2
+    assert report.findings[0].original.members > 2
     assert (report.invariant, report.plan.members) == ("no exception", left)
 
 

@@ -124,8 +124,8 @@ def test_what_was_acknowledged_and_not_on_the_disk_is_missed(node):
     mixed = [seed for seed in range(300, 600) if seed % 6 >= 2]  # staged plans are small already
     report = lab.hunt(node, members=1, seeds=mixed)
     assert report.invariant in ("nothing acknowledged is lost", "linearizable")
-    assert all(report.counterexample.necessary)
-    assert len(report.plan.faults) <= 3 < len(report.counterexample.original.faults)
+    assert all(report.findings[0].necessary)
+    assert len(report.plan.faults) <= 3 < len(report.findings[0].original.faults)
 
 
 def test_a_command_that_takes_effect_twice_is_found():
@@ -274,7 +274,7 @@ def test_a_node_that_draws_its_own_chance_is_told_apart():
             return [*super().step(given, now), lab.Save((b"%d" % next(count),), file="diary")]
 
     report = lab.hunt(Moody, members=1, seeds=300)
-    assert not report.counterexample.is_deterministic
+    assert not report.findings[0].is_deterministic
     assert "not setup.random" not in str(report)
     assert "randomness than setup.random" in str(report)
 

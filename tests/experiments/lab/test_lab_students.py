@@ -47,7 +47,7 @@ def test_a_students_mistake_is_found_in_the_first_hundred_seeds(name):
 @pytest.mark.slow
 @pytest.mark.parametrize("name", STUDENTS)
 def test_what_is_found_is_made_small_and_each_fault_that_is_left_is_necessary(reports, name):
-    counterexample = reports[name].counterexample
+    counterexample = reports[name].findings[0]
     assert len(counterexample.plan.faults) <= 4
     assert len(counterexample.plan.faults) < len(counterexample.original.faults)
     assert counterexample.necessary == (True,) * len(counterexample.plan.faults)
@@ -56,7 +56,7 @@ def test_what_is_found_is_made_small_and_each_fault_that_is_left_is_necessary(re
 @pytest.mark.slow
 @pytest.mark.parametrize("name", STUDENTS)
 def test_the_smallest_plan_shows_the_same_run_again(reports, name):
-    counterexample = reports[name].counterexample
+    counterexample = reports[name].findings[0]
     again = lab.play(glued(VERSIONS[name]), counterexample.plan)
     assert again.digest == counterexample.outcome.digest
     assert again.message == counterexample.outcome.message
@@ -65,7 +65,7 @@ def test_the_smallest_plan_shows_the_same_run_again(reports, name):
 @pytest.mark.slow
 @pytest.mark.parametrize("name", STUDENTS)
 def test_the_correction_is_what_the_smallest_plan_needed(reports, name):
-    outcome = lab.play(glued(VERSIONS[f"{name}-corrected"]), reports[name].counterexample.plan)
+    outcome = lab.play(glued(VERSIONS[f"{name}-corrected"]), reports[name].findings[0].plan)
     assert outcome.verdict == "held", outcome.message
 
 
@@ -127,7 +127,7 @@ def test_another_process_with_another_hash_seed_finds_the_same():
     code = (
         "from simswarm import lab; from simswarm.experiments.lab.students import VERSIONS, glued;"
         "r = lab.hunt(glued(VERSIONS['ada']), seeds=range(650, 660), profile='basic');"
-        "print(r.counterexample.outcome.digest, len(r.counterexample.plan.faults))"
+        "print(r.findings[0].outcome.digest, len(r.findings[0].plan.faults))"
     )
     answers = [
         subprocess.run(

@@ -37,7 +37,7 @@ class Grade:
     def failure(self) -> str:
         """The reason why the stage gives no points; empty if it is passed."""
         report, stage = self.report, self.stage
-        if report.counterexample is not None:
+        if report.findings:
             return f"violated: {report.invariant}"
         if not report.held:
             return f"undecided: {report.why_undecided}"
@@ -53,7 +53,7 @@ class Grade:
         """Return an element of Gradescope's `tests`, and save the counterexample to `page`."""
         output, extra = str(self.report)[:MAX_OUTPUT], {}
         remove_file(page)
-        if self.report.counterexample is not None:
+        if self.report.findings:
             extra = {"invariant": self.report.invariant, "page": self.report.save_page(page).name}
         elif self.failure:
             output = f"{self.failure}\n{output}"
@@ -87,6 +87,6 @@ def grade_stage(node: MakeNode, stage: Stage, salt: str, progress: Callable[[str
         step_budget=SHRINK_STEPS,
         progress=None,
     )
-    if report.counterexample is not None:
-        report.counterexample.seed = -1
+    if report.findings:
+        report.findings[0].seed = -1
     return Grade(stage, report)
