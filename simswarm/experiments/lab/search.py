@@ -111,8 +111,8 @@ def hunt(
         node: A node's class, a subclass of `Process`, or the result of `program` or `maelstrom`.
         members: Number of members, or several: `range(1, 6)`. A failing plan shrinks only to these.
         seeds: Number of seeds, or the seeds themselves; by default 200, or no limit with `cpu`.
-        profile: The possible kinds of faults: `swarm` (all), `process`, `network`, `disk`,
-            `clock`, `churn`, `calm` (none).
+        profile: The main kind of faults: `swarm` (all), `process`, `network`, `disk`, `clock`,
+            `churn`, `calm` (none). Each may still stop members, unless `assumes` rules out crashes.
         max_election_timeout: The node's longest election timeout, in milliseconds or as `"1.4s"`;
             by default 400. Time limits and the clients' pace are proportional to it.
         assumes: The faults that the node has to survive.
