@@ -7,10 +7,16 @@ from simswarm.runner.outcome import checks
 from simswarm.runner.outcome.answers.control import AnswersAreTrue
 from simswarm.runner.outcome.answers.logs import LogsAreComplete
 from simswarm.swarm.agent.logs import LogPublisher
-from simswarm.swarm.base.errors import FailedPrecondition, InvalidSpec, NameConflict
+from simswarm.swarm.base.errors import (
+    FailedPrecondition,
+    InvalidSpec,
+    NameConflict,
+    NotFound,
+    PermissionDenied,
+)
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.ca.rotation import RotationPlan
-from simswarm.swarm.manager.controlapi import api, cluster, networks, services
+from simswarm.swarm.manager.controlapi import api, cluster, networks, services, volumes
 from simswarm.swarm.wire import control
 
 SCENARIO = """\
@@ -99,6 +105,55 @@ def test_a_planted_bug_is_found(monkeypatch, message):
     monkeypatch.setattr(*BUGS[message])
     [objection] = [one.violations[0] for one in run_checks(monkeypatch) if one.violations]
     assert message in objection.message
+
+
+OPERATIONS = """\
+simswarm: 1
+x-outcome: checked
+x-commands: valid
+until: 4s
+cluster: {managers: 3, workers: 1, volume_plugins: {csi: {}}}
+stack: {services: {web: {image: web, ports: ["80:80"]}}}
+events:
+  - {at: 2000ms, docker: node update --label-add a=b w1}
+  - {at: 2100ms, docker: network create --driver overlay spare}
+  - {at: 2200ms, docker: network rm spare}
+  - {at: 2300ms, docker: swarm update --task-history-limit 2}
+  - {at: 2400ms, docker: volume create --driver csi --type mount disk}
+  - {at: 2500ms, docker: volume rm disk}
+  - {at: 2600ms, docker: node demote m3}
+  - {at: 2700ms, docker: node rm --force w1}
+"""
+
+
+@pytest.mark.parametrize(
+    ("module", "function", "error", "command"),
+    [
+        (cluster, "update_node", FailedPrecondition, "node update"),
+        (cluster, "update_node", FailedPrecondition, "node demote"),
+        (cluster, "update_cluster", PermissionDenied, "swarm update"),
+        (cluster, "remove_node", FailedPrecondition, "node rm"),
+        (networks, "create_network", FailedPrecondition, "network create"),
+        (networks, "remove_network", NotFound, "network rm"),
+        (networks, "remove_network", NameConflict, "network rm"),
+        (volumes, "remove_volume", FailedPrecondition, "volume rm"),
+    ],
+)
+def test_a_refusal_without_a_reason_is_found(monkeypatch, module, function, error, command):
+    monkeypatch.setattr(module, function, raising(error("no")))
+    messages = [one.message for one in run_checks(monkeypatch, OPERATIONS)[0].violations]
+    assert any(f"'{command}" in one and one.endswith("nothing hinders it") for one in messages)
+
+
+def test_refusals_with_a_reason_pass(monkeypatch):
+    refused = ("node rm w1", "node rm --force m2", "network rm ingress", "node demote m2")
+    scenario = OPERATIONS.partition("  - ")[0].replace("4s", "7s") + "  - {at: 1s, crash: m3}\n"
+    scenario += "".join(f"  - {{at: 6s, docker: {command}}}\n" for command in refused)
+    monkeypatch.setattr(checks, "CHECKS", (AnswersAreTrue,))
+    done = simswarm.run(scenario)
+    failed = [one.get("method") for one in done.trace if one.kind == "call" and one.get("error")]
+    assert sorted(failed) == sorted(refused)
+    assert not [one.name for one in done.invariants if one.violations]
 
 
 def test_a_scenario_may_have_malformed_commands_unless_it_says_otherwise(monkeypatch):

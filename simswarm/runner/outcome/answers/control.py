@@ -24,15 +24,39 @@ from simswarm.swarm.model.objects import (
     Task,
     Volume,
 )
-from simswarm.swarm.model.specs import EndpointMode, GlobalJob, Port, ReplicatedJob, ServiceSpec
+from simswarm.swarm.model.specs import (
+    EndpointMode,
+    GlobalJob,
+    NodeRole,
+    Port,
+    ReplicatedJob,
+    ServiceSpec,
+)
 from simswarm.swarm.store import Change, Deleted
 from simswarm.swarm.wire import control
 
 T = TypeVar("T", bound=StoredObject)
 Named = Service | Network | Secret | Config | Volume
 _NAMED: tuple[type[Named], ...] = (Service, Network, Secret, Config, Volume)
+_Create = (
+    control.CreateService
+    | control.CreateNetwork
+    | control.CreateSecretOrConfig
+    | control.CreateVolume
+)
 _MALFORMED = ("invalid argument", "unimplemented")
 """The codes of refusals that a valid request doesn't get."""
+_WRITES = (
+    *(control.CreateService, control.UpdateService, control.RemoveService),
+    *(control.CreateNetwork, control.RemoveNetwork, control.UpdateCluster),
+    *(control.CreateSecretOrConfig, control.RemoveSecretOrConfig),
+    *(control.CreateVolume, control.UpdateVolume, control.RemoveVolume),
+    *(control.UpdateNode, control.RemoveNode),
+)
+_LISTS = (
+    *(control.ListServices, control.ListTasks, control.ListNodes, control.ListNetworks),
+    *(control.ListSecretsOrConfigs, control.ListVolumes),
+)
 
 
 class AnswersAreTrue(OutcomeCheck):
@@ -146,7 +170,63 @@ class AnswersAreTrue(OutcomeCheck):
                 pass
             case _ if refusal.code in _MALFORMED and self.run.scenario.x_commands:
                 return "it is valid"
-        return self._wrong_claim(exchange, message) if self._history.is_current(exchange) else ""
+        if not self._history.is_current(exchange):
+            return ""
+        if claim := self._wrong_claim(exchange, message):
+            return claim
+        is_judged = self.run.scenario.x_commands and isinstance(request, _WRITES + _LISTS)
+        return "" if not is_judged or self._may_refuse(exchange, refusal) else "nothing hinders it"
+
+    def _may_refuse(self, exchange: Exchange, refusal: control.CallFailed) -> bool:
+        """True if a valid request may get a refusal with this code, whatever its text says."""
+        request = exchange.request
+        match refusal.code:
+            case "permission denied":
+                return False
+            case "not found":
+                # a manager that was just promoted isn't found among Raft's members
+                return self._is_demotion(request) or not all(map(self._exists, _ids_in(request)))
+            case "already exists":
+                return isinstance(request, _Create) and self._is_taken(request.spec.name, exchange)
+            case "failed precondition":
+                return self._may_miss_precondition(request)
+        return True
+
+    def _may_miss_precondition(self, request: Value) -> bool:
+        match request:
+            case control.UpdateNode():
+                is_healthy = self.run.disturbances.since() == 0 and not self.view.truth.down
+                return self._is_demotion(request) and not (
+                    is_healthy and len(self.view.members) > 2
+                )
+            case control.RemoveNode(id):
+                return not request.force or self._was_manager(id)
+            case control.RemoveVolume(id):
+                return any(one.publications for one in self._history.versions(Volume, id))
+            case control.RemoveNetwork(id):
+                return any(one.spec.ingress for one in self._history.versions(Network, id))
+        return False
+
+    def _is_demotion(self, request: Value) -> bool:
+        return (
+            isinstance(request, control.UpdateNode)
+            and request.spec.role is NodeRole.WORKER
+            and self._was_manager(request.id)
+        )
+
+    def _was_manager(self, id: str) -> bool:
+        return any(one.spec.role is NodeRole.MANAGER for one in self._history.versions(Node, id))
+
+    def _exists(self, id: str) -> bool:
+        return id in self._history.lives and not self._is_deleted(id)
+
+    def _is_taken(self, name: str, exchange: Exchange) -> bool:
+        """True if an object has had a name since a request was sent."""
+        return any(
+            one.spec.name.lower() == name.lower()
+            for kind in _NAMED
+            for one in self._history.recent(kind, exchange.asked_at)
+        )
 
     def _may_lack_something(self, request: Value) -> bool:
         """True if a request about a service may have found no previous spec or no ingress."""
@@ -188,22 +268,13 @@ class AnswersAreTrue(OutcomeCheck):
                 | control.CreateSecretOrConfig(spec=spec)
                 | control.CreateVolume(spec=spec)
             ) if spec.name and ("already exists" in message or "name conflicts" in message):
-                names = [
-                    one.spec.name.lower()
-                    for kind in _NAMED
-                    for one in history.recent(kind, exchange.asked_at)
-                ]
-                return "" if spec.name.lower() in names else "the name is free"
+                return "" if self._is_taken(spec.name, exchange) else "the name is free"
             case control.Update(id, version) if OUT_OF_SEQUENCE in message:
                 life = history.lives.get(id)
                 if life and life.deleted is None and life.versions[-1].meta.version == version:
                     return "the object hasn't changed"
             case control.Update(id) | control.RemoveService(id) | control.RemoveNode(id):
-                if (
-                    f"{id} not found" in message
-                    and id in history.lives
-                    and not self._is_deleted(id)
-                ):
+                if f"{id} not found" in message and self._exists(id):
                     return "it exists"
         return ""
 
@@ -257,6 +328,25 @@ def _needs(spec: ServiceSpec) -> list[str]:
     credentials = container.options.credential_spec
     named = [credentials.location] if credentials and credentials.config_name else []
     return [*files, *named, *(network.target for network in spec.task.networks)]
+
+
+def _ids_in(request: Value) -> list[str]:
+    """Return the ids of the objects that have to exist for a request."""
+    match request:
+        case control.CreateService(spec):
+            return _needs(spec)
+        case control.UpdateService(id, _, spec):
+            return [id, *_needs(spec)]
+        case (
+            control.Update(id)
+            | control.RemoveService(id)
+            | control.RemoveNode(id)
+            | control.RemoveNetwork(id)
+            | control.RemoveVolume(id)
+            | control.RemoveSecretOrConfig(id=id)
+        ):
+            return [id]
+    return []
 
 
 def _ports(spec: ServiceSpec) -> Sequence[Port]:
