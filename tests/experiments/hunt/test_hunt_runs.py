@@ -19,6 +19,7 @@ from simswarm.experiments.hunt.raft.plan import (
     PowerLoss,
 )
 from simswarm.experiments.hunt.raft.run import HELD, NOT_RECOVERABLE, UNKNOWN, play
+from simswarm.swarm.base.time import MILLISECOND
 
 RIGHT = (HELD, NOT_RECOVERABLE, UNKNOWN)
 
@@ -87,3 +88,22 @@ def test_a_hunt_is_the_same_in_another_process_with_another_hash_seed():
     ]
     assert digests[0] == digests[1]
     assert digests[0].split()[0] == play(plan_of(0, "swarm")).digest
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [
+        Crash(500, "m1", "nothing", 1800),
+        PowerLoss(500, ("m1",), 1800),
+        CrashOnEvent(500, "m1", "append", "nothing", 1800),
+    ],
+)
+def test_a_crashed_member_stays_down_for_its_whole_time(fault):
+    plan = Plan(faults=(fault,))
+    assert fault.down > 2 * plan.max_election_timeout
+    records = [one for one in play(plan, keep_trace=True).records if one.node == "m1"]
+    crashed, restarted = (
+        next(one.t for one in records if one.kind == kind)
+        for kind in ("process.crash", "process.restart")
+    )
+    assert restarted - crashed == fault.down * MILLISECOND

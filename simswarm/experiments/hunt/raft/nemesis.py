@@ -111,6 +111,8 @@ class Nemesis:
         """Boot numbers of members whose write is not durable yet, by member and event."""
         self._downtimes: dict[str, int] = {}
         """Downtime in milliseconds of members that will crash in the middle of a step."""
+        self._is_crashing = False
+        """True during a crash by a fault, which restarts the member when it ends."""
         self._drifting: dict[str, None] = {}
         for fault in plan.faults:
             world.env.call_at(fault.at * MILLISECOND, self._begin, fault)
@@ -195,13 +197,20 @@ class Nemesis:
     def _crash(self, name: str, lose: Loses, down: int, kind: str) -> None:
         if not name or name in self.lost:
             return
-        self._downtimes.pop(name, None)
-        if self.world.crash(name, lose):
+        if self._stop(name, lose):
             if lose == "disk":
                 kind = "wipe"
                 self.lost[name] = None
             self.fired[kind] += 1
             self._later(down, self._restart, name)
+
+    def _stop(self, name: str, lose: Loses) -> bool:
+        """Crash a member without restarting it. Return False if it is down already."""
+        self._downtimes.pop(name, None)
+        self._is_crashing = True
+        has_crashed = self.world.crash(name, lose)
+        self._is_crashing = False
+        return has_crashed
 
     def _restart(self, name: str) -> None:
         host = self.world.host(name)
@@ -220,8 +229,7 @@ class Nemesis:
     def _corrupt(self, name: str, fault: Corrupt) -> None:
         if self._damaged is None or not name or name in self.lost:
             return
-        self._downtimes.pop(name, None)
-        if not self.world.crash(name, "nothing"):
+        if not self._stop(name, "nothing"):
             return
         if self.world.damage_disk(name, 0, _FOLDERS[fault.where]):
             self.fired["corrupt"] += 1
@@ -364,7 +372,7 @@ class Nemesis:
     def on_crash(self, host: Host) -> None:
         """Restart a member that stopped by itself because its disk failed."""
         down = self._downtimes.pop(host.name, None)
-        if host.name in self.lost or host.name in self.removed:
+        if self._is_crashing or host.name in self.lost or host.name in self.removed:
             return
         if self._is_recovering:
             # a member of the core may only now notice an earlier error of its disk
