@@ -21,6 +21,7 @@ from simswarm.runner.outcome.causes.containers import ContainersFollowTheirTasks
 from simswarm.runner.outcome.causes.incidents import IncidentsHaveCauses
 from simswarm.runner.outcome.causes.lockouts import LockoutsHaveCauses
 from simswarm.runner.outcome.causes.tasks import FailedTasksHaveCauses
+from simswarm.runner.outcome.network.allocation import TasksGetTheirNetworks
 from simswarm.runner.outcome.network.group import OneGossipGroup
 from simswarm.runner.outcome.network.keys import KeysFollow
 from simswarm.runner.outcome.network.requests import RequestsSucceed
@@ -63,6 +64,7 @@ from simswarm.swarm.wire.dispatcher import Heartbeat, UpdateTaskStatus
 
 CHECKS: tuple[type[OutcomeCheck], ...] = (
     # networks
+    TasksGetTheirNetworks,
     OneGossipGroup,
     TablesAreRight,
     RequestsSucceed,

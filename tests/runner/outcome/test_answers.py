@@ -16,7 +16,15 @@ from simswarm.swarm.base.errors import (
 )
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.ca.rotation import RotationPlan
-from simswarm.swarm.manager.controlapi import api, cluster, networks, services, volumes
+from simswarm.swarm.manager.controlapi import (
+    api,
+    cluster,
+    networks,
+    secrets_configs,
+    services,
+    volumes,
+)
+from simswarm.swarm.manager.manager import Manager
 from simswarm.swarm.wire import control
 
 SCENARIO = """\
@@ -143,6 +151,27 @@ def test_a_refusal_without_a_reason_is_found(monkeypatch, module, function, erro
     monkeypatch.setattr(module, function, raising(error("no")))
     messages = [one.message for one in run_checks(monkeypatch, OPERATIONS)[0].violations]
     assert any(f"'{command}" in one and one.endswith("nothing hinders it") for one in messages)
+
+
+def test_a_wrong_leader_in_a_list_of_nodes_is_found(monkeypatch):
+    def inverted(manager, original=Manager.manager_statuses):
+        return tuple(replace(one, leader=not one.leader) for one in original(manager))
+
+    scenario = OPERATIONS + "  - {at: 1s, docker: node ls}\n"
+    assert not run_checks(monkeypatch, scenario)[0].violations
+    monkeypatch.setattr(Manager, "manager_statuses", inverted)
+    assert "has a wrong leader" in run_checks(monkeypatch, scenario)[0].violations[0].message
+
+
+def test_the_data_of_a_secret_in_an_answer_is_found(monkeypatch):
+    secret = CONFIG.replace("config", "secret").replace(
+        'base64: "eA=="', f"sha256: '{'0' * 64}', size: 8"
+    )
+    scenario = SCENARIO.replace("  networks: {back: {}}\n", secret)
+    scenario = scenario.replace("networks: [back],", "networks: [back], secrets: [tuning],")
+    assert not run_checks(monkeypatch, scenario)[0].violations
+    monkeypatch.setattr(secrets_configs, "without_secret_data", lambda item: item)
+    assert "the data of a secret" in run_checks(monkeypatch, scenario)[0].violations[0].message
 
 
 def test_refusals_with_a_reason_pass(monkeypatch):

@@ -12,7 +12,9 @@ from simswarm.runner.outcome import checks
 from simswarm.runner.outcome.operations.goals import GoalCheck
 from simswarm.runner.results.run import Run
 from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.manager.ca import server
 from simswarm.swarm.manager.manager import Manager
+from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.node.swarm_lifecycle import SwarmLifecycle
 
 ORCHESTRATOR = "manager.orchestrator"
@@ -299,3 +301,9 @@ def test_a_quirk_of_docker_is_named(quirk, settings, events):
     done = run(*events, **settings)
     assert violations(done) == {}
     assert quirk in done.result["outcome"]["quirks"]
+
+
+def test_a_worker_token_that_makes_a_manager_is_found(monkeypatch):
+    monkeypatch.setattr(server, "role_by_token", lambda *_: NodeRole.MANAGER)
+    message = violations(run())["changes of roles and members end"]
+    assert message == "w1 joins as a manager with the token of a worker"

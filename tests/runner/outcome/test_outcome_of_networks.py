@@ -5,6 +5,7 @@ import pytest
 import simswarm
 from simswarm.runner.outcome import checks
 from simswarm.runner.outcome.base import OutcomeCheck
+from simswarm.runner.outcome.network.allocation import TasksGetTheirNetworks
 from simswarm.runner.outcome.network.group import OneGossipGroup
 from simswarm.runner.outcome.network.keys import KeysFollow
 from simswarm.runner.outcome.network.requests import RequestsSucceed
@@ -23,13 +24,15 @@ from simswarm.swarm.gossip.memberlist import MemberList
 from simswarm.swarm.gossip.networkdb import NetworkDB, NetworkEvent
 from simswarm.swarm.gossip.overlay import OverlayPeers
 from simswarm.swarm.gossip.timing import Suspicion
+from simswarm.swarm.manager.allocator import allocator
 from simswarm.swarm.manager.ca.rotation import KeyManager
 from simswarm.swarm.node.networks import NodeNetworks
 
 GROUP, TABLES, REQUESTS = OneGossipGroup, TablesAreRight, RequestsSucceed
 SPREAD, STOPPING, REST = ChangesSpread, StoppingTasksGetNoRequests, GossipComesToRest
 SUSPICIONS, DEATHS, KEYS = SuspicionsHaveCauses, DeathsAreNoticed, KeysFollow
-ALL = (GROUP, TABLES, REQUESTS, SPREAD, STOPPING, REST, SUSPICIONS, DEATHS, KEYS)
+ALLOCATION = TasksGetTheirNetworks
+ALL = (ALLOCATION, GROUP, TABLES, REQUESTS, SPREAD, STOPPING, REST, SUSPICIONS, DEATHS, KEYS)
 WEB = """
       image: "web:1"
       ports: ["8000:80"]
@@ -108,7 +111,39 @@ def rotate_once(self, name):
     self._rotate(first=False)
 
 
+def allocate_with(change):
+    """Let the allocator write `change(task)` in place of each task."""
+
+    def replace_wrongly(item, **changes):
+        changed = replace(item, **changes)
+        return change(changed) if "networks" in changes else changed
+
+    return allocator, "replace", replace_wrongly
+
+
+def endpoint_with(**changes):
+    return allocate_with(lambda task: replace(task, endpoint=replace(task.endpoint, **changes)))
+
+
+def networks_of(task, **changes):
+    return tuple(replace(network, **changes) for network in task.networks)
+
+
 BUGS = {
+    "no ingress": (
+        allocate_with(lambda task: replace(task, networks=task.networks[1:])),
+        *(SMALLER, ALLOCATION, "without the ingress network"),
+    ),
+    "only ingress": (
+        allocate_with(lambda task: replace(task, networks=task.networks[:1])),
+        *(SMALLER, ALLOCATION, "without its network front"),
+    ),
+    "aliases are dropped": (
+        allocate_with(lambda task: replace(task, networks=networks_of(task, aliases=()))),
+        *(SMALLER, ALLOCATION, "without its aliases on front"),
+    ),
+    "no ports": (endpoint_with(ports=()), SMALLER, ALLOCATION, "a published port for 80/tcp"),
+    "no virtual ip": (endpoint_with(virtual_ips=()), SMALLER, ALLOCATION, "a virtual IP on"),
     "nothing is added": (without(ServiceDiscovery, "add"), SMALLER, TABLES, "missing: "),
     "tasks stay": (without(ServiceDiscovery, "_remove_from_service"), SMALLER, TABLES, "wrong: "),
     "names stay": (without(ServiceDiscovery, "_remove_name"), SMALLER, TABLES, "wrong: "),

@@ -90,6 +90,8 @@ class AnswersAreTrue(OutcomeCheck):
         if isinstance(result, control.CallFailed):
             if reason := self._wrong_refusal(exchange, result):
                 self._object(exchange, f"is refused ({result.message}), though {reason}")
+        elif _reveals_secret(result):
+            self._object(exchange, "gets the data of a secret")
         elif not self._took_effect(exchange.request, result):
             self._object(exchange, "is accepted, but isn't committed as it was asked")
         elif self._history.is_current(exchange) and (mistake := self._wrong_list(exchange)):
@@ -299,7 +301,10 @@ class AnswersAreTrue(OutcomeCheck):
                 return self._compare(exchange, Service, listed, _selector(names, ids))
             case control.ListNetworks(names, ids), control.NetworkList(networks):
                 return self._compare(exchange, Network, networks, _selector(names, ids))
-            case control.ListNodes((), (), ()), control.NodeList(members):
+            case control.ListNodes((), (), ()), control.NodeList(members, managers):
+                leaders = {one.name for one in managers if self._history.leads(one.name)}
+                if leaders != {one.name for one in managers if one.leader}:
+                    return "has a wrong leader"
                 return self._compare(exchange, Node, members, lambda _: True)
         return ""
 
@@ -315,6 +320,15 @@ class AnswersAreTrue(OutcomeCheck):
             if life is None or (life.deleted is not None and life.deleted < since):
                 return f"has {one.id}, which doesn't exist"
         return ""
+
+
+def _reveals_secret(result: control.Result) -> bool:
+    match result:
+        case control.SecretOrConfigResult(item):
+            return isinstance(item, Secret) and bool(item.spec.data)
+        case control.SecretOrConfigList(items):
+            return any(isinstance(one, Secret) and one.spec.data for one in items)
+    return False
 
 
 def _selector(names: Sequence[str], ids: Sequence[str]) -> Callable[[Named], bool]:

@@ -82,6 +82,10 @@ class History:
         or has just been elected may not."""
         return self._current_since is not None and self._current_since < exchange.asked_at
 
+    def leads(self, name: str) -> bool:
+        """True if a manager takes itself for the leader."""
+        return name in self._leaders
+
     def versions(self, kind: type[T], id: str) -> list[T]:
         """Return the versions of an object, oldest first; none if it never existed."""
         life = self.lives.get(id)

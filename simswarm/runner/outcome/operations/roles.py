@@ -1,13 +1,13 @@
 """Checks that promotions, demotions, joins and leaves take effect.
 
-    a node's spec ──> its role ──> its certificate ──> its manager process and Raft membership
+    its join token ──> a node's spec ──> its role ──> its certificate ──> its manager and Raft
 
 Source: swarmkit manager/role_manager.go, node/node.go.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from simswarm.runner.outcome.operations.certificates import can_sign
 from simswarm.runner.outcome.operations.goals import Goal, State, Verdict
@@ -22,12 +22,33 @@ from simswarm.swarm.node.refusals import Idle
 from simswarm.swarm.node.swarm_lifecycle import ROLE_CHANGE_TIMEOUT
 from simswarm.swarm.pki.certificates import digest_of
 from simswarm.swarm.pki.tokens import parse_token
+from simswarm.swarm.store import Change, Created
 
 
 class MembershipChangesEnd(TaskCheck):
     """Every node has the role that its spec asks for, and no machine is joining or leaving."""
 
     rule = "changes of roles and members end"
+
+    def on_committed(self, changes: Sequence[Change]) -> None:
+        super().on_committed(changes)
+        for change in changes:
+            if type(change) is Created and type(change.object) is objects.Node:
+                self._check_first_role(change.object)
+
+    def _check_first_role(self, node: objects.Node) -> None:
+        """Check that a new node has the role of the token that its machine has."""
+        host, cluster = self.run.world.hosts.get(node.name), self.view.committed.cluster
+        if host is None or not isinstance(host.node, Node) or not (cluster and cluster.root_ca):
+            return
+        roles = {
+            cluster.root_ca.worker_token: NodeRole.WORKER,
+            cluster.root_ca.manager_token: NodeRole.MANAGER,
+        }
+        role = roles.get(host.node.lifecycle.config.join_token)
+        if role is not None and node.spec.role is not role:
+            got, wanted = node.spec.role.name.lower(), role.name.lower()
+            self.fail(f"{node.name} joins as a {got} with the token of a {wanted}")
 
     def task_goals(self, machines: Machines) -> Iterator[Goal]:
         leader = machines.leader
