@@ -60,6 +60,10 @@ def main(arguments: Sequence[str]) -> int:
     except FailedPrecondition as error:
         print(f"random_bugs: {error}", file=sys.stderr)
         return 1
+    except KeyboardInterrupt:
+        if options.exports is None:  # the process in the export gets Ctrl-C, too
+            print("random_bugs: stopped; the same command continues", file=sys.stderr)
+        return 130
     return 0
 
 
