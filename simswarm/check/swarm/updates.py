@@ -338,7 +338,10 @@ class UpdatesRespectParallelism(HistoryInvariant):
                 message = f"is complete after {watched / 1e9:.1f} s of monitoring"
                 message += f" instead of {period / 1e9:g} s"
                 self.fail(f"update of {service.spec.name} {message}")
-            self._check_none_outdated(service, update_config(old))
+            # A start-first update keeps the old task of one that fails to start. Whether it had
+            # to stop for that failure is the subject of `_check_failure_ratio`.
+            if not (run.failed and update_config(old).order == UpdateOrder.START_FIRST):
+                self._check_none_outdated(service, update_config(old))
             if update_state(service) == UpdateState.COMPLETED:
                 self._check_failure_ratio(service, update_config(old), run.failed)
         if not is_updating(service):
