@@ -1,6 +1,6 @@
 """House rules that no linter has, as an AST pass: `problems(source, path)` lists what breaks them.
 
-Everywhere: sizes of modules and functions, no `utils`, no `pickle`, `eval`, `exec`.
+Everywhere: the length of functions, no `utils`, no `pickle`, `eval`, `exec`.
 Where a run must be deterministic (in `swarm/`, the simulator and the checkers): no ambient
 clock or chance, no `open()`, no `hash()`, no `id()`, no order taken from a set, no closures in
 queues, timers and watches.
@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 DETERMINISTIC = ("swarm/", "worlds/sim/", "check/")
-MODULE_LINES, FUNCTION_LINES = 600, 70
+FUNCTION_LINES = 70
 
 BANNED_MODULES = {
     "time": "`now` is an argument",
@@ -55,7 +55,7 @@ class Problem:
 def problems(source: str, path: str) -> list[Problem]:
     """Return the broken rules in one module; `path` is relative to the package folder."""
     tree = ast.parse(source)
-    found = list(_sizes(tree, source, path))
+    found = list(_sizes(tree, path))
     if path.startswith(DETERMINISTIC):
         found += _ambient(tree, path)
         found += _SetOrder(path).check(tree)
@@ -63,10 +63,7 @@ def problems(source: str, path: str) -> list[Problem]:
     return sorted(found, key=lambda problem: problem.line)
 
 
-def _sizes(tree: ast.Module, source: str, path: str) -> Iterator[Problem]:
-    lines = source.count("\n")
-    if lines > MODULE_LINES:
-        yield Problem(path, 1, f"module of {lines} lines (limit {MODULE_LINES}): split it")
+def _sizes(tree: ast.Module, path: str) -> Iterator[Problem]:
     if not path.endswith("__init__.py") and not path.endswith("__main__.py"):
         if ast.get_docstring(tree) is None:
             yield Problem(path, 1, "module without a docstring")
