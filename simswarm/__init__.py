@@ -11,9 +11,11 @@ Names are loaded when they are used, so that importing the package is quick. `si
 `simswarm.gossip` and `simswarm.store` are usable alone. ARCHITECTURE.md has the map of packages.
 """
 
-from typing import TYPE_CHECKING, Any
-
+# Import nothing here: under `python -m simswarm`, the current directory is still on the path.
+TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from typing import Any
+
     from simswarm.experiments.api import run
     from simswarm.experiments.audit.auditor import audit
     from simswarm.experiments.sweep.api import sweep
@@ -51,7 +53,7 @@ _HOMES = {
 }
 
 
-def __getattr__(name: str) -> Any:
+def __getattr__(name: str) -> "Any":
     """Load a public name when it is first used."""
     from importlib import import_module
 

@@ -1,5 +1,14 @@
 """`python -m simswarm`: the same program as `simswarm`."""
 
-from simswarm.cli import main
+import os
+import sys
 
-main()
+if __name__ == "__main__":
+    # `-m` puts the current directory first on the path, where it may hold somebody else's code.
+    # Remove it before any import that searches the path; `os` and `sys` are built in.
+    if not sys.flags.safe_path and sys.path[0] != os.path.dirname(os.path.dirname(__file__)):
+        del sys.path[0]
+
+    from simswarm.cli import main
+
+    main()

@@ -16,6 +16,7 @@ from simswarm.cli.exits import FAILED, OK, UNDECIDED, InvalidUsage, guarded, sig
 from simswarm.cli.hunt import read_seed_range
 from simswarm.cli.progress import activity
 from simswarm.cli.state import put, put_result, say, state, warn
+from simswarm.interpreter import python_command
 from simswarm.userfiles import check_writable, make_folder, remove_file, write_file
 
 if TYPE_CHECKING:
@@ -95,8 +96,8 @@ def hunt(
 def _fix_hash_seed() -> None:
     """Start this command again with a fixed order of sets, so that it always finds the same."""
     if state.owns_process and os.name == "posix" and not os.environ.get("PYTHONHASHSEED"):
-        command = [sys.executable, *sys.orig_argv[1:]]
-        os.execve(sys.executable, command, os.environ | {"PYTHONHASHSEED": "0"})
+        command = python_command(*sys.orig_argv[1:])
+        os.execve(command[0], command, os.environ | {"PYTHONHASHSEED": "0"})
 
 
 def _load_class(file: Path, name: str) -> Any:

@@ -26,10 +26,12 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import BrokenExecutor, CancelledError, Executor, Future, ProcessPoolExecutor
 from multiprocessing.connection import wait
+from multiprocessing.context import BaseContext
 from types import ModuleType, TracebackType
 from typing import Any, TypeVar
 
 from simswarm import __version__
+from simswarm.interpreter import safe_multiprocessing
 from simswarm.runner.results.result import ENGINE
 from simswarm.swarm.base.errors import FailedPrecondition
 from simswarm.swarm.base.extras import needed_by
@@ -84,6 +86,18 @@ class Workers(Executor):
             if thread is not None:
                 # the interpreter still uses it at exit
                 thread.join()
+
+
+class _SafePool(ProcessPoolExecutor):
+    """A pool of new interpreters that don't import from the current directory."""
+
+    def __init__(self, count: int, context: BaseContext) -> None:
+        with safe_multiprocessing():  # The pool's queues start the resource tracker.
+            super().__init__(count, context, _init_worker)
+
+    def submit(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
+        with safe_multiprocessing():  # Workers and the fork server are started on demand.
+            return super().submit(function, *args, **kwargs)
 
 
 class _WorkersWithoutMain(Workers):
@@ -197,7 +211,7 @@ def process_pool(
     method = "forkserver" if "forkserver" in multiprocessing.get_all_start_methods() else "spawn"
     context = multiprocessing.get_context(method)
     context.set_forkserver_preload(["simswarm.experiments.sweep.job"])
-    pool = ProcessPoolExecutor(count, mp_context=context, initializer=_init_worker)
+    pool = _SafePool(count, context)
     return Workers(pool, count) if imports_main else _WorkersWithoutMain(pool, count)
 
 

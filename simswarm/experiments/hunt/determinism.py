@@ -18,6 +18,7 @@ from collections.abc import Sequence
 import msgspec
 
 from simswarm.experiments.hunt.planting import bug_of
+from simswarm.interpreter import python_command
 from simswarm.runner.results.result import Json
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner
@@ -96,8 +97,7 @@ def ask_new_process(request: Json, hash_seed: int | None = None) -> Json:
     if hash_seed is None:
         hash_seed = 1 if os.environ.get("PYTHONHASHSEED") != "1" else 2
     done = subprocess.run(
-        # -P: no modules from the current folder
-        [sys.executable, "-P", "-m", "simswarm.experiments.hunt.determinism"],
+        python_command("-m", "simswarm.experiments.hunt.determinism"),
         input=json.dumps(request).encode(),
         env={**os.environ, "PYTHONHASHSEED": str(hash_seed)},
         capture_output=True,

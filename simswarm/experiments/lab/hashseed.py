@@ -16,6 +16,7 @@ from typing import NamedTuple
 import cloudpickle
 
 from simswarm.experiments.hunt.raft.run import Outcome
+from simswarm.interpreter import python_command
 from simswarm.swarm.base.errors import FailedPrecondition
 
 COMPARED_SEEDS = 4
@@ -58,7 +59,7 @@ def play_elsewhere(play: Callable[[], Outcome], module: str, hash_seed: int) -> 
     except Exception as error:
         raise FailedPrecondition(f"the node can't be sent to a new process: {error}") from error
     env = os.environ | {"PYTHONHASHSEED": str(hash_seed)}
-    command = [sys.executable, "-P", "-c", _CHILD]
+    command = python_command("-c", _CHILD)
     done = subprocess.run(command, input=request, env=env, capture_output=True, check=False)
     if done.returncode:
         reason = done.stderr.decode(errors="replace").strip().rpartition("\n")[2]

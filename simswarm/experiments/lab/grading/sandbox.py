@@ -18,6 +18,7 @@ from typing import Self
 
 from simswarm.experiments.lab.child import MAX_MEMORY
 from simswarm.experiments.lab.programs import Program
+from simswarm.interpreter import python_command
 from simswarm.swarm.base.errors import FailedPrecondition
 
 MAX_BYTES = 64 << 20
@@ -91,7 +92,7 @@ class Sandbox:
                 if secret.resolve().is_relative_to(shown.resolve()):
                     return f"it could read {secret}, which is inside {shown}"
         # none of the hand-in's code runs here, so a failure is never the student's
-        command = self._launch([sys.executable, "-Pc", f"import {HOST}"], isolated=True)
+        command = self._launch(python_command("-c", f"import {HOST}"), isolated=True)
         probe = subprocess.run(
             command, env=_environment(), capture_output=True, text=True, check=False
         )
@@ -102,7 +103,7 @@ class Sandbox:
     def program(self, *, isolated: bool) -> Program:
         """Return the hand-in as a stand-in for a node's class."""
         file, node_class = f"./{self._handin.file}", self._handin.node_class
-        command = [sys.executable, "-Pm", HOST, file, node_class] if node_class else [file]
+        command = python_command("-m", HOST, file, node_class) if node_class else [file]
         name = node_class or f"lab.program({file!r})"
         return Program(self._launch(command, isolated=isolated), name, _environment())
 
@@ -119,7 +120,7 @@ class Sandbox:
             "memory_limit": "RLIMIT_AS" if is_python else "RLIMIT_DATA",
             "memory": MAX_MEMORY if is_python else 2 * MAX_MEMORY,
         }
-        return [sys.executable, "-I", "-S", str(_LAUNCHER), json.dumps(settings)]
+        return python_command("-I", "-S", str(_LAUNCHER), json.dumps(settings))
 
 
 def _user_packages() -> list[str]:

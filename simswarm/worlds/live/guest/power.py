@@ -12,9 +12,9 @@ from __future__ import annotations
 import asyncio
 import signal
 import socket
-import sys
 from collections.abc import Callable
 
+from simswarm.interpreter import python_command
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.userfiles import remove_file, write_file
 from simswarm.worlds.live.background import spawn
@@ -90,7 +90,7 @@ class Power:
                 write_file(NODE_CONFIG, order.config, private=True)
                 write_file(NODE_SOCKET.with_name(KEY_FILE), order.key, private=True)
                 remove_file(NODE_SOCKET)
-                await boot.start("node", (sys.executable, "-m", NODE_MODULE, str(NODE_CONFIG)))
+                await boot.start("node", python_command("-m", NODE_MODULE, str(NODE_CONFIG)))
         await boot.wait_for("node", _ask_node)
 
     async def switch_off(self, order: PowerOff) -> None:

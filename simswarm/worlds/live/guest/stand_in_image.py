@@ -23,6 +23,7 @@ from importlib.util import cache_from_source
 from pathlib import Path, PurePosixPath
 from typing import Literal, get_args
 
+from simswarm.interpreter import python_command
 from simswarm.swarm.base.time import HOUR, MILLISECOND
 from simswarm.userfiles import write_file
 from simswarm.worlds.live.stand_in.role import PROBE_FILE
@@ -134,7 +135,7 @@ def _runtime_files() -> Iterator[tuple[str, bytes]]:
     python = Path(sys.executable).resolve()
     library = f"{HOME}/lib/python{sys.version_info.major}.{sys.version_info.minor}"
     binaries = [str(python)]
-    for text in _output(str(python), "-S", "-c", _LIST_MODULES).splitlines():
+    for text in _output(*python_command("-S", "-c", _LIST_MODULES)).splitlines():
         name, source = text.split()
         if source.endswith(".so"):
             binaries.append(source)

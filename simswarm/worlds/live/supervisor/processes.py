@@ -15,9 +15,10 @@ from __future__ import annotations
 
 import os
 import subprocess
-import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+
+from simswarm.interpreter import python_command
 
 NODE_MODULE = "simswarm.worlds.live.node_process"
 KEEPER_MODULE = "simswarm.runner.live.keeper"
@@ -29,8 +30,7 @@ def start_process(
 ) -> subprocess.Popen[bytes]:
     """Start a process of a swarm in its folder; `log` is the descriptor for its output."""
     return subprocess.Popen(
-        # Without -P, Python would import modules from the current folder.
-        [sys.executable, "-P", "-m", module, *arguments, label],
+        python_command("-m", module, *arguments, label),
         cwd=folder,
         stdin=subprocess.DEVNULL,
         stdout=log,
