@@ -13,6 +13,10 @@ from hypothesis import HealthCheck, settings
 # a suite started in the background inherits an ignored SIGINT, and so would every process it starts
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
+# Reports are wrapped to COLUMNS, which shells and the library readline may have set.
+os.environ.pop("COLUMNS", None)
+os.unsetenv("COLUMNS")
+
 # With Python's default of 700, garbage collection takes a fifth of the time before the first test.
 gc.set_threshold(50_000)
 

@@ -1,8 +1,8 @@
 """The command line.
 
 `app` lists the commands; each has a module of its own that imports what it needs when it is
-called, so that `simswarm --help` is quick. `show` prints text for people on stderr; results go to
-stdout. `exits` turns errors into exit codes.
+called, so that `simswarm --help` is quick. Reports and results go to stdout, progress and errors to
+stderr (`state`). `exits` turns errors into exit codes.
 """
 
 from __future__ import annotations

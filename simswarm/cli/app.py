@@ -176,7 +176,6 @@ def _acknowledge(words: Sequence[str]) -> None:
         return
     for before, word in pairwise(words[words.index("run") :]):
         if before not in _TAKES_PATH and (os.path.isfile(word) or word in shipped_scenarios()):
-            # not `say`: on a terminal it imports rich, which would double the wait
             warn(f"reading {word}")
             return
 

@@ -21,7 +21,16 @@ from simswarm.cli.exits import (
 )
 from simswarm.cli.progress import activity, counted_runs
 from simswarm.cli.show import warn_of_files
-from simswarm.cli.state import PIPELINE_FORMATS, put, put_json, put_outcomes, say, state
+from simswarm.cli.state import (
+    PIPELINE_FORMATS,
+    put_detail,
+    put_json,
+    put_outcomes,
+    put_text,
+    report_width,
+    say,
+    state,
+)
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
 from simswarm.cli.variables import ENV, ENV_FILE, variable_settings
 from simswarm.swarm.base.words import plural
@@ -110,13 +119,13 @@ def audit(
         if fix is not None:
             _write_fixes(report, subject, fix, nodes)
         elif report.changes.override and stack is not None:
-            say("next: --fix fixes.yml writes the fixes as an override file")
+            put_detail("next: --fix fixes.yml writes the fixes as an override file")
         if save is not None:
             from simswarm.experiments.audit.page import audit_page
 
             with activity("writing the page"):
                 audit_page(report, folder, pool).save(save)
-            say(f"wrote {save}")
+            put_detail(f"wrote {save}")
     if any(entry.fails(fail_on) for entry in report.entries):
         raise typer.Exit(FAILED)
     raise typer.Exit(UNDECIDED if report.unchecked else OK)
@@ -179,15 +188,16 @@ def _save_scenarios(report: Report, folder: Path) -> None:
 
 
 def _show(report: Report, folder: Path, fail_on: Severity, seconds: float) -> None:
-    from simswarm.experiments.audit.showing import outcomes, text
+    from simswarm.experiments.audit.showing import WIDTH, outcomes, text
 
     total = f"{report.counts()} · {plural(report.runs, 'run')}"
     if known := sum(not entry.is_new for entry in report.entries):
         total += f" · {known} not new"
     if report.is_interrupted:
         total = f"INCOMPLETE: interrupted, and no fix was tried · {total}"
-    for line in (*text(report, folder), "", total):
-        (put if state.format == "text" else say)(line)
+    for line in text(report, folder, min(report_width() or WIDTH, WIDTH)):
+        put_text(line, wrap=False)
+    put_text(f"\n{total}")
     say(f"took {seconds:.0f} s")
     if state.format in PIPELINE_FORMATS:
         put_outcomes(f"simswarm audit {report.name}", list(outcomes(report, fail_on)))
@@ -201,7 +211,9 @@ def _write_fixes(report: Report, subject: Subject, path: Path, nodes: Mapping[st
     files = dict.fromkeys((*(source.document.file for source in subject.sources), str(path)))
     deploy = f"docker stack deploy {' '.join(f'-c {shlex.quote(file)}' for file in files)} STACK"
     write_file(path, override_file(report, deploy, nodes))
-    say(f"wrote {path}" + ("; to deploy it:" if report.changes.override else ", without any fix"))
+    put_detail(
+        f"wrote {path}" + ("; to deploy it:" if report.changes.override else ", without any fix")
+    )
     if report.changes.override:
         for line in (*commands(report.changes.pins, nodes), deploy):
-            say(f"  {line}")
+            put_detail(f"  {line}", wrap=False)

@@ -13,7 +13,7 @@ import typer
 from simswarm.cli.bundles import open_bundle
 from simswarm.cli.exits import OK, UNDECIDED, InvalidUsage, guarded
 from simswarm.cli.progress import activity
-from simswarm.cli.state import put, put_result, say
+from simswarm.cli.state import put, put_detail, put_result, put_text
 from simswarm.swarm.base.words import plural
 from simswarm.userfiles import write_file
 
@@ -61,10 +61,10 @@ def calibrate(
     }
     put_result(answer, lambda: _show(found, [run.path for run in runs]))
     if path is not None:
-        say(f"\nwrote {path}, with its stacks inside it and without the content of secrets")
-        say(f"  next  simswarm validate {shlex.quote(str(path))}")
+        put_detail(f"\nwrote {path}, with its stacks inside it and without the content of secrets")
+        put_detail(f"  next  simswarm validate {shlex.quote(str(path))}", wrap=False)
     elif found.changes:
-        say("\n--out FILE writes a copy of the scenario with these settings")
+        put_detail("\n--out FILE writes a copy of the scenario with these settings")
     raise typer.Exit(OK if found.changes else UNDECIDED)
 
 
@@ -101,7 +101,7 @@ def _show(found: Calibration, paths: Sequence[str]) -> None:
     from simswarm.experiments.validate.showing import aligned
     from simswarm.scenario.loading.write import flow
 
-    put(f"measured in {', '.join(Path(path).name for path in paths)}")
+    put_text(f"measured in {', '.join(Path(path).name for path in paths)}")
     rows = [["setting", "was", "measured", "samples", ""]]
     for one in found.changes:
         samples = f"{one.samples or '-'}{', too few' if one.has_too_few else ''}"
@@ -109,10 +109,10 @@ def _show(found: Calibration, paths: Sequence[str]) -> None:
     for line in aligned(rows) if found.changes else ["UNDECIDED  nothing could be measured"]:
         put(line)
     for note in found.notes:
-        put(f"note  {note}")
+        put_text(f"note  {note}")
     if few := [one.samples for one in found.changes if one.has_too_few]:
         runs = -(-ENOUGH_SAMPLES * len(paths) // min(few))
-        put(
+        put_text(
             f"note  fewer than {ENOUGH_SAMPLES} samples miss the slow cases. About {runs} runs "
             "like these would give enough of each: use validate --runs N, or more replicas"
         )

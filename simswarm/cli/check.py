@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from simswarm.cli.exits import USAGE, InvalidUsage, guarded
-from simswarm.cli.state import PIPELINE_FORMATS, put, put_outcomes, put_result, state
+from simswarm.cli.state import PIPELINE_FORMATS, put, put_outcomes, put_result, put_text, state
 from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variable_settings
 from simswarm.swarm.base.words import plural
 
@@ -103,4 +103,4 @@ def _explain(code: str) -> None:
     text = explain(code)
     if text is None:
         raise InvalidUsage(f"there is no code {code}")
-    put_result({"code": code.upper(), "text": text}, lambda: put(f"{code.upper()}: {text}"))
+    put_result({"code": code.upper(), "text": text}, lambda: put_text(f"{code.upper()}: {text}"))

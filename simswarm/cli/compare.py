@@ -10,7 +10,7 @@ import typer
 
 from simswarm.cli.bundles import open_bundle
 from simswarm.cli.exits import FAILED, OK, UNDECIDED, InvalidUsage, guarded
-from simswarm.cli.state import put, put_result, say, state
+from simswarm.cli.state import put, put_result, put_text, say, state
 from simswarm.cli.sweep import JOBS, read_seeds
 from simswarm.swarm.base.words import plural
 
@@ -91,10 +91,10 @@ def _show(reference: str, side: ComparedRun, comparison: Comparison, lost: str) 
     runs, played = plural(comparison.runs, f"{first} run"), plural(comparison.seeds, "seed")
     if second != "simulated":
         played = f"1 {second} run; the range of chance from {played}"
-    put(f"{reference}, {runs}; {side.name}, {played}")
+    put_text(f"{reference}, {runs}; {side.name}, {played}")
     for line in lines(comparison, everything=state.verbose):
         put(line)
     if lost:
-        put(f"UNDECIDED  a real run wasn't observed to its end: {lost}")
+        put_text(f"UNDECIDED  a real run wasn't observed to its end: {lost}")
     else:
-        put(f"{headline(comparison)}  {summary(comparison)}")
+        put_text(f"{headline(comparison)}  {summary(comparison)}")

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from simswarm.cli.progress import activity
-from simswarm.cli.state import put, say
+from simswarm.cli.state import put, put_detail
 from simswarm.swarm.base.words import plural
 from simswarm.userfiles import write_file
 
@@ -78,8 +78,8 @@ def print_story(found: Counterexample, path: Path) -> None:
     done, recording = save_page(path)
     show.header(done.scenario, done.seed)
     for words, needed in zip(found.faults, found.necessary, strict=False):
-        say(f"  {'necessary    ' if needed else 'not necessary'}  {words}")
-    say()
+        put_detail(f"  {'necessary    ' if needed else 'not necessary'}  {words}")
+    put_detail()
     show.story(done.story_lines())
     if done.scenario.hunt is not None:
         from simswarm.report.viewer.narrative import Transcript, narrate
@@ -87,7 +87,7 @@ def print_story(found: Counterexample, path: Path) -> None:
 
         steps = narrate(Transcript(raft_steps(recording.records)), found.message)
         for line in ("what the members did", *steps, ""):
-            say(line)
+            put_detail(line, wrap=False)
     show.verdicts(done)
     outcome = f"{sum(found.necessary)} of them necessary"
     if found.is_unfinished:

@@ -10,7 +10,7 @@ import typer
 
 from simswarm.cli.exits import VERDICTS, InvalidUsage, guarded
 from simswarm.cli.run import PREDICT, Stopped, perform, report
-from simswarm.cli.state import put, put_result, say
+from simswarm.cli.state import put_detail, put_result, put_text
 
 
 @guarded
@@ -38,10 +38,12 @@ def demo(
         report(stopped.run, [chosen], None, {})
         raise
     report(done, [chosen], None, {}, predict=predict)
-    say(f"  try it    simswarm run {chosen} --set cluster.managers=5 --seed 2")
+    put_detail(f"  try it    simswarm run {chosen} --set cluster.managers=5 --seed 2", wrap=False)
     others = [other for other in shipped if other != chosen]
     if others:
-        say(f"  more      simswarm demo {others[0]}    (all: simswarm demo --list)")
+        put_detail(
+            f"  more      simswarm demo {others[0]}    (all: simswarm demo --list)", wrap=False
+        )
     raise typer.Exit(VERDICTS[done.verdict])
 
 
@@ -59,4 +61,4 @@ def _list(shipped: dict[str, Path]) -> None:
         ]
         groups.append("\n".join([folder, *rows]))
     titles = {name: scenario.title for name, scenario in scenarios.items()}
-    put_result(titles, lambda: put("\n\n".join(groups)))
+    put_result(titles, lambda: put_text("\n\n".join(groups)))

@@ -9,7 +9,7 @@ import typer
 from simswarm.cli.bundles import BUNDLE, open_bundle, reporting_damage
 from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.run import duration_option
-from simswarm.cli.state import put, put_result
+from simswarm.cli.state import put, put_result, put_text
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
@@ -78,20 +78,20 @@ def _explain_request(bundle: str, number: str) -> None:
     if lines is None:
         reason = "it succeeded in a live run, went unmeasured, or was under way at the end"
         raise InvalidUsage(f"request {number} left no record: {reason}")
-    put_result({"request": int(number), "explanation": lines}, lambda: put("\n  ".join(lines)))
+    put_result({"request": int(number), "explanation": lines}, lambda: put_text("\n  ".join(lines)))
 
 
 def _show(found: Explanation) -> None:
     where = f" on {found.node}" if found.node else ""
-    put(
+    put_text(
         f"{found.name} at {found.at / 1e9:.1f} s: {found.state}{where} since "
         f"{found.since / 1e9:.1f} s ({found.error or found.message})"
     )
     decision = found.decision
     if decision is None:
-        put("  not scheduled yet: there is no leader, or the task is still new")
+        put_text("  not scheduled yet: there is no leader, or the task is still new")
         return
-    put(f"  {_verdict(found, decision)}")
+    put_text(f"  {_verdict(found, decision)}")
     put("")
     for line in _table(decision):
         put(f"  {line}")

@@ -11,7 +11,7 @@ import typer
 from simswarm.cli.bundles import BUNDLE, open_bundle
 from simswarm.cli.exits import NOT_DETERMINISTIC, OK, InvalidUsage, guarded
 from simswarm.cli.run import duration_option
-from simswarm.cli.state import put, put_json, say, state
+from simswarm.cli.state import put, put_detail, put_json, say, state
 from simswarm.userfiles import make_subfolder, write_file
 
 FORMATS = ("tla",)
@@ -52,4 +52,4 @@ def export(
         raise typer.Exit(OK)
     put(f"{folder}: {len(found.events)} events of Raft, and the specification")
     command = "java -cp tla2tools.jar tlc2.TLC -difftrace RaftTrace"
-    say(f"check   {command}   (there; docs/how-to/formal.md)")
+    put_detail(f"check   {command}   (there; docs/how-to/formal.md)", wrap=False)

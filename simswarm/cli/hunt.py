@@ -29,7 +29,7 @@ from simswarm.cli.exits import (
 from simswarm.cli.progress import activity, time_left
 from simswarm.cli.run import duration_option, overrides
 from simswarm.cli.show import warn_of_files
-from simswarm.cli.state import put, put_json, say, state
+from simswarm.cli.state import put_detail, put_json, put_text, say, state
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.userfiles import make_subfolder, write_file
@@ -283,7 +283,7 @@ def _list_mutants() -> None:
     widest = max(len(found.id) for found in every)
     for found in every:
         note = "  (equivalent)" if found.equivalent else ""
-        put(f"{found.id:<{widest}}  {found.mutation}{note}")
+        put_text(f"{found.id:<{widest}}  {found.mutation}{note}")
 
 
 # ── searching ────────────────────────────────────────────────────────────────────────────────
@@ -310,8 +310,8 @@ def _search(
                 finally:
                     pool.shutdown(wait=waits)
             for seed, invariant, message in search.distinct[:MAX_SHRUNK]:
-                say(f"seed {seed} fails: {invariant}", style="bold red")
-                say(f"  {message}")
+                put_detail(f"seed {seed} fails: {invariant}", style="bold red")
+                put_detail(f"  {message}")
                 found.append(_shrink(search.target, seed, out))
         except KeyboardInterrupt:
             _print_resume_hint(search, found)
@@ -327,7 +327,7 @@ def _announce(search: Search) -> None:
     about = search.target.about
     planted = f" with {about['mutant']} planted" if about.get("mutant") else ""
     what = "managers alone" if "mutant" in about else search.target.label
-    say(f"hunt  {what}, profile {about['profile']}, seeds from {search.first}{planted}")
+    put_detail(f"hunt  {what}, profile {about['profile']}, seeds from {search.first}{planted}")
     if search.totals.runs:
         say(f"{_done(search.totals)} are done already: going on at seed {search.next_seed}")
 
@@ -347,10 +347,10 @@ def _shrink(target: Target, seed: int, out: Path) -> tuple[Counterexample, Path]
 
 
 def _print_resume_hint(search: Search, found: list[tuple[Counterexample, Path]]) -> None:
-    say(f"\nstopped: {_done(search.totals)}")
+    put_detail(f"\nstopped: {_done(search.totals)}")
     for _, path in found:
-        say(f"found  {path}")
-    say(f"go on with the same command: it takes up its journal at seed {search.next_seed}")
+        put_detail(f"found  {path}", wrap=False)
+    put_detail(f"go on with the same command: it takes up its journal at seed {search.next_seed}")
     if state.format != "text":
         put_json(_json(search) | {"verdict": "interrupted", "exit_code": 130})
 
@@ -398,10 +398,10 @@ def _print_no_violation(search: Search) -> None:
     from simswarm.experiments.hunt.swarm.failures import QUIRK
 
     totals = search.totals
-    put(f"{_verdict(search)}: {_done(totals)} in {totals.cpu_seconds:.1f} CPU-seconds")
-    put(f"  not recoverable {totals.not_recoverable}, undecided {totals.unknown}")
+    put_text(f"{_verdict(search)}: {_done(totals)} in {totals.cpu_seconds:.1f} CPU-seconds")
+    put_text(f"  not recoverable {totals.not_recoverable}, undecided {totals.unknown}")
     if totals.not_recoverable:
-        put(
+        put_text(
             f"  recovery wasn't judged in {totals.not_recoverable:,} of {totals.runs:,} hunts: "
             "a fault never ends, or no quorum is left"
         )
@@ -411,14 +411,14 @@ def _print_no_violation(search: Search) -> None:
         f"{name.removeprefix(QUIRK)} {count:,}" for name, count in counts if name.startswith(QUIRK)
     ]
     if seen:
-        put(f"  reached: {', '.join(seen)}")
-    put(f"  never reached: {', '.join(search.never_reached) or 'nothing'}")
+        put_text(f"  reached: {', '.join(seen)}")
+    put_text(f"  never reached: {', '.join(search.never_reached) or 'nothing'}")
     if quirks:
-        put(f"  quirks of Docker that were allowed for: {', '.join(quirks)}")
+        put_text(f"  quirks of Docker that were allowed for: {', '.join(quirks)}")
     if search.is_over:
-        say(f"more  --seeds {search.last + 1}..{2 * search.last - search.first + 1}")
+        put_detail(f"more  --seeds {search.last + 1}..{2 * search.last - search.first + 1}")
     else:
-        say("more  the same command continues from here")
+        put_detail("more  the same command continues from here")
 
 
 def _json(search: Search) -> dict[str, Any]:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from simswarm.cli.exits import LIVE, InvalidUsage, guarded, put_failure
-from simswarm.cli.state import put, put_json, say, state, warn
+from simswarm.cli.state import put, put_detail, put_json, state, warn
 from simswarm.cli.variables import ENV, ENV_FILE, variable_settings
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.userfiles import make_subfolder, write_file
@@ -100,7 +100,9 @@ def init(
             raise InvalidUsage(f"{path} exists: name {other}, or overwrite it with --force")
     _write(folder, paths, notes, private=with_env or with_configs)
     command = "serve" if from_swarm else "run"
-    say(f"next: simswarm {command} {shlex.quote(str(next(iter(paths))))}{options}")
+    put_detail(
+        f"next: simswarm {command} {shlex.quote(str(next(iter(paths))))}{options}", wrap=False
+    )
 
 
 def _write(
@@ -115,7 +117,7 @@ def _write(
     else:
         put_json({"files": [str(path) for path in paths], "notes": list(notes)})
     for note in notes:
-        say(f"note: {note}")
+        put_detail(f"note: {note}")
 
 
 def _copy_of_swarm(

@@ -28,7 +28,7 @@ import typer
 
 from simswarm.cli.exits import LIVE, VERDICTS, InvalidUsage, guarded
 from simswarm.cli.run import FILE, SET, duration_option, overrides, repeat_arguments
-from simswarm.cli.state import put, put_json, say, state
+from simswarm.cli.state import put, put_detail, put_json, put_text, say, state, warn
 from simswarm.cli.variables import ENV, ENV_FILE
 
 if TYPE_CHECKING:
@@ -94,7 +94,7 @@ def live(command: Callable[P, None]) -> Callable[P, None]:
         except ScenarioError:
             raise
         except SimswarmError as error:
-            say(f"refused: {error.message}", style="bold red")
+            warn(f"refused: {error.message}")
             raise typer.Exit(LIVE) from None
 
     return run
@@ -133,20 +133,20 @@ def check(
 def _print_check(file: str, backend: dict[str, Any], problems: list[Problem], refused: int) -> None:
     from simswarm.runner.live.support import CAN_DO
 
-    put(f"backend   {backend['text']}")
+    put_text(f"backend   {backend['text']}")
     for lack in backend["lacks"]:
-        put(f"{'lacks' if lack['fatal'] else 'note':<9} {lack['text']}")
-    put(f"can do    {CAN_DO}")
+        put_text(f"{'lacks' if lack['fatal'] else 'note':<9} {lack['text']}")
+    put_text(f"can do    {CAN_DO}")
     for problem in problems:
         put(problem.text())
     if refused:
-        put(f"{file}: {refused} refused")
+        put_text(f"{file}: {refused} refused")
     elif not backend["reachable"]:
-        put(f"{file}: can't be run live without an engine; its images weren't checked")
+        put_text(f"{file}: can't be run live without an engine; its images weren't checked")
     elif not backend["usable"]:
-        put(f"{file}: can't be run live on these machines")
+        put_text(f"{file}: can't be run live on these machines")
     else:
-        put(f"{file}: can be run live{', with the differences above' if problems else ''}")
+        put_text(f"{file}: can be run live{', with the differences above' if problems else ''}")
 
 
 def _backend(scenario: Scenario, options: LiveOptions) -> dict[str, Any]:
@@ -293,7 +293,7 @@ def _print_nodes(world: AnyLiveWorld, took: float, options: str) -> None:
         put(f"  {name:<6} " + "  ".join(f"{key} {value}" for key, value in place.items()))
     first = [f'eval "$(simswarm live env{options})"'] if world.fleet is not None else []
     others = [f"simswarm live {verb}{options}" for verb in ("run FILE", "watch", "down")]
-    say(f"next      {' · '.join([*first, *others])}")
+    put_detail(f"next      {' · '.join([*first, *others])}", wrap=False)
 
 
 def _place_of(world: AnyLiveWorld, name: str) -> dict[str, object]:
@@ -363,7 +363,7 @@ def _take_down(folder: StateFolder, *, keep: bool) -> bool:
     try:
         ended = take_down(folder, keep=keep)
     except (FailedPrecondition, NotFound) as error:
-        say(f"refused: {error.message}", style="bold red")
+        warn(f"refused: {error.message}")
         return False
     processes = f"{ended.processes} {'process' if ended.processes == 1 else 'processes'}"
     put(f"{folder.name}: {processes} and {plural(ended.containers, 'container')} ended")
@@ -506,15 +506,18 @@ def _report_run(
     show.story(Story().tell(done.records))
     show.verdicts(done)
     for warning in done.result["warnings"]:
-        say(f"  note  {warning}", style="yellow")
+        put_detail(f"  note  {warning}", style="yellow")
     again = show.run_command(*arguments, *options).replace(" ", " live ", 1)
-    say(f"\n  again     {again}\n  simulated {show.run_command(*arguments)}")
+    put_detail(f"\n  again     {again}\n  simulated {show.run_command(*arguments)}", wrap=False)
     if unsaved:
         say(f"  note  {unsaved}", style="bold red")
     else:
-        say(f"  trace     simswarm trace {path}")
+        put_detail(f"  trace     simswarm trace {path}", wrap=False)
         if done.result["live"]["engine"] != "none":
-            say(f"  compare   simswarm validate {shlex.join([*arguments, '--bundle', str(path)])}")
+            put_detail(
+                f"  compare   simswarm validate {shlex.join([*arguments, '--bundle', str(path)])}",
+                wrap=False,
+            )
     show.json_result(done)
 
 

@@ -10,7 +10,7 @@ import typer
 
 from simswarm.cli.exits import FAILED, OK, guarded
 from simswarm.cli.progress import settling
-from simswarm.cli.state import put, put_result
+from simswarm.cli.state import put, put_result, put_text
 from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variable_settings, variables
 
 if TYPE_CHECKING:
@@ -89,25 +89,27 @@ def _show(found: StackPlan) -> None:
     for service in found.services:
         if found.failed and _is_untouched(service):
             continue  # the deploy didn't get as far as this
-        put(f"  {service.name:<{width}}  {_summary(service)}")
+        put_text(f"  {service.name:<{width}}  {_summary(service)}")
         if service.restarts and service.what != "unchanged":
-            put(f"  {'':<{width}}  {_restart_order(service)}")
+            put_text(f"  {'':<{width}}  {_restart_order(service)}")
     for warning in found.data_left_behind:
-        put(f"data stays behind: {warning}")
+        put_text(f"data stays behind: {warning}")
     if any(service.replaced and service.restarts for service in found.services):
-        put(_AVAILABLE)
+        put_text(_AVAILABLE)
     if found.assumed:
-        put(f"taken to be there: {', '.join(found.assumed)}")
+        put_text(f"taken to be there: {', '.join(found.assumed)}")
     if found.assumed_labels:
-        put(f"assumed nodes (--on SCENARIO names yours): {'; '.join(found.assumed_labels)}")
+        put_text(f"assumed nodes (--on SCENARIO names yours): {'; '.join(found.assumed_labels)}")
     if found.failed:
-        put(f"the new stack can't be deployed: {found.failed}")
+        put_text(f"the new stack can't be deployed: {found.failed}")
         return
     put("")
     if found.unsettled:
-        put(f"it does not settle: {found.unsettled}")
+        put_text(f"it does not settle: {found.unsettled}")
     else:
-        put(f"finished after {found.took:.0f} s, simulated on {found.cluster} (seed {found.seed})")
+        put_text(
+            f"finished after {found.took:.0f} s, simulated on {found.cluster} (seed {found.seed})"
+        )
 
 
 def _is_untouched(service: ServicePlan) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -23,8 +24,14 @@ def progress_bar(columns: Callable[[Any], Any], **task: Any) -> Iterator[Callabl
     """
     if state.shows_progress:
         from rich import progress
+        from rich.console import Console
 
-        with progress.Progress(*columns(progress), console=state.console, transient=True) as bar:
+        console = Console(stderr=True, highlight=False, emoji=False, soft_wrap=True)
+        # rich prints redirected lines above the bar, on stderr, where a pipe would miss them.
+        bar = progress.Progress(
+            *columns(progress), console=console, transient=True, redirect_stdout=sys.stdout.isatty()
+        )
+        with bar:
             id = bar.add_task(**{"description": "", **task})
             yield lambda line, **fields: bar.update(id, **fields)
         return

@@ -9,7 +9,7 @@ import typer
 from simswarm.cli.bundles import BUNDLE, open_bundle
 from simswarm.cli.exits import NOT_DETERMINISTIC, OK, InvalidUsage, guarded
 from simswarm.cli.run import duration_option, exit_code, perform
-from simswarm.cli.state import put, put_json, say, state
+from simswarm.cli.state import put, put_detail, put_json, say, state
 
 if TYPE_CHECKING:
     from simswarm.runner.results.bundle import Bundle
@@ -35,7 +35,12 @@ def replay(
         raise typer.Exit(OK)
     was_interrupted = opened.result.get("interrupted") is True
     done = perform(
-        load_locked(opened.lock), None, None, was_interrupted=was_interrupted, verify=verify
+        load_locked(opened.lock),
+        None,
+        None,
+        was_interrupted=was_interrupted,
+        verify=verify,
+        with_header=not verify,
     )
     if verify:
         raise typer.Exit(_compare(opened, done))
@@ -79,7 +84,7 @@ def _compare(opened: Bundle, done: Run) -> int:
         put(f"different: {expected} became {done.digest}")
         put(f"  first difference: {answer['first_difference']}")
     if done.recorded_digest is not None and done.misses_recorded_digest:
-        say(done.recorded_digest.message)
+        put_detail(done.recorded_digest.message)
         return NOT_DETERMINISTIC
     return OK if same else NOT_DETERMINISTIC
 

@@ -14,7 +14,7 @@ import typer
 
 from simswarm.cli.exits import NOT_DETERMINISTIC, VERDICTS, InvalidUsage, RunCrashed, guarded
 from simswarm.cli.progress import activity, simulated_time
-from simswarm.cli.state import say, state
+from simswarm.cli.state import put_detail, say, state
 from simswarm.cli.variables import (
     ENV,
     ENV_FILE,
@@ -87,9 +87,9 @@ def run(
         raise
     report(done, asked, out, meta, trace=trace, predict=predict)
     if again is not None:
-        say(f"NOT DETERMINISTIC: step {again.step}")
-        say(f"  here       {again.mine}")
-        say(f"  elsewhere  {again.other}")
+        put_detail(f"NOT DETERMINISTIC: step {again.step}")
+        put_detail(f"  here       {again.mine}", wrap=False)
+        put_detail(f"  elsewhere  {again.other}", wrap=False)
         raise typer.Exit(NOT_DETERMINISTIC)
     raise typer.Exit(exit_code(done))
 
@@ -109,7 +109,7 @@ def _compare_again(done: Run) -> Difference | None:
     except KeyboardInterrupt:
         raise Stopped(done) from None
     if again is None:
-        say(f"  identical in a second process: {done.digest}")
+        put_detail(f"  identical in a second process: {done.digest}")
     return again
 
 
@@ -192,11 +192,13 @@ def perform(
     predict: bool = False,
     was_interrupted: bool = False,
     verify: bool = False,
+    with_header: bool = True,
 ) -> Run:
     """Run a scenario, with a header and a progress bar.
 
     `was_interrupted`: it repeats a run that Ctrl-C has ended, so that its end decides nothing.
     `verify`: it will be compared with another run, so its nodes share no objects.
+    `with_header`: False if the command prints no report of this run.
 
     Raises:
         Stopped: interrupted by Ctrl-C; it contains the run so far.
@@ -209,7 +211,10 @@ def perform(
     from simswarm.runner.runner import ScenarioRunner
     from simswarm.swarm.base.errors import ScenarioError, Unsupported
 
-    show.header(scenario, scenario.seed if seed is None else seed, predict=predict)
+    if with_header:
+        show.header(scenario, scenario.seed if seed is None else seed, predict=predict)
+    else:
+        show.warn_of_files(scenario.origin.file_warnings)
     if scenario.hunt is not None:  # It takes milliseconds, and has no progress to show.
         return api.run(scenario, seed, until=None if until is None else f"{until}ns")
     with activity("creating the machines"):

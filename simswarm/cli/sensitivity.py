@@ -10,7 +10,7 @@ import typer
 from simswarm.cli.exits import guarded
 from simswarm.cli.progress import counted_runs
 from simswarm.cli.run import FILE, SET, overrides, repeat_arguments
-from simswarm.cli.state import put, put_result, say, state
+from simswarm.cli.state import put_result, put_text, say, state
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER, failure_json, read_seeds, show_failures
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.swarm.base.words import plural
@@ -73,16 +73,16 @@ def _log_input(given: Input) -> None:
 
 def _show(name: str, seeds: int, analysis: Sensitivity, effects: list[Effect]) -> None:
     rates = ", ".join(f"'{one}' {share:.0%}" for one, share in analysis.base.pass_rates.items())
-    put(f"{name}: unchanged, these hold: {rates} ({plural(seeds, 'seed')} per value)")
+    put_text(f"{name}: unchanged, these hold: {rates} ({plural(seeds, 'seed')} per value)")
     width = max(len(effect.input.path) for effect in effects)
     for effect in effects:
         now = _current_value(effect.input)
-        put(f"  {effect.input.path:<{width}}  {now:<18}  {_describe(effect)}")
+        put_text(f"  {effect.input.path:<{width}}  {now:<18}  {_describe(effect)}")
     skipped: dict[str, list[str]] = {}
     for one in analysis.skipped:
         skipped.setdefault(one.reason, []).append(one.path)
     for reason, paths in skipped.items():
-        put(f"skipped, because {reason}: {', '.join(paths)}")
+        put_text(f"skipped, because {reason}: {', '.join(paths)}")
 
 
 def _current_value(given: Input) -> str:

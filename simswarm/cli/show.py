@@ -13,7 +13,17 @@ from typing import TYPE_CHECKING
 
 import typer
 
-from simswarm.cli.state import PIPELINE_FORMATS, put, put_json, put_outcomes, say, state, warn
+from simswarm.cli.state import (
+    PIPELINE_FORMATS,
+    put,
+    put_detail,
+    put_json,
+    put_outcomes,
+    put_text,
+    say,
+    state,
+    warn,
+)
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
@@ -39,13 +49,13 @@ def header(scenario: Scenario, seed: int, *, predict: bool = False) -> None:
     parts = [scenario.name, size, f"network {network}", f"seed {seed}"]
     if mutant := scenario.x_mutant or (scenario.hunt or {}).get("mutant"):
         parts.append(f"with {mutant} planted")
-    say(" · ".join(parts), style="bold")
+    put_detail(" · ".join(parts), style="bold")
     if scenario.title and not (predict and scenario.question):
-        say(scenario.title)
+        put_detail(scenario.title)
     if scenario.question:
-        say(f"Question: {scenario.question.strip()}", style="cyan")
+        put_detail(f"Question: {scenario.question.strip()}", style="cyan")
     warn_of_files(scenario.origin.file_warnings)
-    say()
+    put_detail()
 
 
 def warn_of_files(warnings: Iterable[str]) -> None:
@@ -60,12 +70,12 @@ def story(lines: Sequence[Line], stops: Container[int] = ()) -> None:
         if index in stops:
             _wait_for_prediction()
         if line.alarm:
-            say(f"           ! {line.text}", style="yellow")
+            put_detail(f"           ! {line.text}", style="yellow")
             continue
         head = f"  {line.time}  {line.text}"
         remark = f"  ({line.remark})" if line.remark else ""
-        say(f"{head:<{REMARK_COLUMN}}{remark}" if remark else head)
-    say()
+        put_detail(f"{head:<{REMARK_COLUMN}}{remark}" if remark else head)
+    put_detail()
 
 
 def _wait_for_prediction() -> None:
@@ -84,18 +94,18 @@ def verdicts(run: Run) -> None:
     for outcome in run.expectations:
         _verdict(outcome.verdict, f"{outcome.name:<{min(width, 40)}}  {outcome.message}")
         if outcome.verdict == "fail" and outcome.line and run.scenario.file:
-            _line(f"        at {run.scenario.file}:{outcome.line}")
+            put_text(f"        at {run.scenario.file}:{outcome.line}")
     for invariant in run.invariants:
         for violation in invariant.violations:
             _verdict("fail", f"{invariant.name}: {violation}")
         if invariant.stopped:
             _verdict("undecided", f"{invariant.name}: its checker stopped ({invariant.stopped})")
         elif state.verbose and invariant.holds and not invariant.checked:
-            _line(f"     -  {invariant.name}: nothing to check in this run")
+            put_text(f"     -  {invariant.name}: nothing to check in this run")
         elif state.verbose and invariant.holds:
             _verdict("pass", f"{invariant.name}: held, checked {plural(invariant.checked, 'time')}")
     for line in run.guess_lines():
-        _line(f"  guess {line}")
+        put_text(f"  guess {line}")
     _summary(run)
 
 
@@ -104,7 +114,7 @@ def _summary(run: Run) -> None:
         _verdict("undecided", f"no verdict: {run.why_undecided}")
     if (recorded := run.recorded_digest) is not None:
         label = {"same": "PASS", "different": "UNDECIDED", "not compared": "note"}[recorded.outcome]
-        _line(f"  {label}  {recorded.message}")
+        put_text(f"  {label}  {recorded.message}")
     timing = run.result["timing"]
     from simswarm.report.story import span
 
@@ -137,15 +147,7 @@ def _totals(run: Run) -> str:
 
 
 def _verdict(verdict: str, text: str) -> None:
-    _line(f"  {VERDICT_LABELS[verdict]}  {text}", STYLES[verdict])
-
-
-def _line(text: str, style: str = "") -> None:
-    """Print a line of the verdict: to stdout in text format, else to stderr beside the JSON."""
-    if state.format == "text":
-        put(text)
-    else:
-        say(text, style=style or None)
+    put_text(f"  {VERDICT_LABELS[verdict]}  {text}", style=STYLES[verdict])
 
 
 def run_command(*words: object) -> str:
@@ -176,22 +178,25 @@ def footer(run: Run, arguments: Sequence[str], bundle: str | None) -> None:
         remarks.append("the steps of managers and agents take no time in this model")
     elif is_instant:
         remarks.append("processing takes no time in this model")
-    say("        " + " · ".join(remarks), style="dim")
+    put_detail("        " + " · ".join(remarks), style="dim")
     for warning in run.result["warnings"]:
         if warning not in run.scenario.origin.file_warnings:  # those are in the header
-            say(f"  note  {warning}", style="yellow")
-    say()
+            put_detail(f"  note  {warning}", style="yellow")
+    put_detail()
     if run.scenario.look_for:
-        say(f"Look for: {run.scenario.look_for.strip()}", style="cyan")
-        say()
-    say(f"  again     {run_command(*arguments, '--seed', run.seed)}")
+        put_detail(f"Look for: {run.scenario.look_for.strip()}", style="cyan")
+        put_detail()
+    put_detail(f"  again     {run_command(*arguments, '--seed', run.seed)}", wrap=False)
     if bundle is not None:
-        say(f"  exactly   simswarm replay {shlex.quote(bundle)}")
-        say(f"  see it    simswarm view {shlex.quote(bundle)}")
+        put_detail(f"  exactly   simswarm replay {shlex.quote(bundle)}", wrap=False)
+        put_detail(f"  see it    simswarm view {shlex.quote(bundle)}", wrap=False)
     if run.verdict != "pass":
         from simswarm import __version__
 
-        say(f"  this is   simswarm {__version__} engine {run.result['engine']} {run.digest}")
+        put_detail(
+            f"  this is   simswarm {__version__} engine {run.result['engine']} {run.digest}",
+            wrap=False,
+        )
 
 
 def json_result(run: Run) -> None:

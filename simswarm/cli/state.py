@@ -11,20 +11,19 @@ from typing import TYPE_CHECKING, Any, Literal, TextIO, get_args
 from simswarm.swarm.base.printable import printable
 
 if TYPE_CHECKING:
-    from rich.console import Console
-
     from simswarm.report.pipeline import Outcome
 
 Format = Literal["text", "json", "ndjson", "junit", "github"]
 FORMATS: tuple[Format, ...] = get_args(Format)
 PIPELINE_FORMATS = ("junit", "github")
+MIN_WIDTH = 40
+"""The narrowest width to which reports are wrapped: their labels need some room."""
 
 
 class State:
     """The global flags of this call."""
 
     def __init__(self) -> None:
-        self._console: Console | None = None
         self.owns_process = False
         """True in the program `simswarm`; False if another program calls the commands."""
         self.reset()
@@ -41,15 +40,6 @@ class State:
         """True once the reader has closed stdout. Commands that only print can stop then."""
 
     @property
-    def console(self) -> Console:
-        """The console for people, on stderr. It respects `NO_COLOR`."""
-        if self._console is None or self._console.file is not sys.stderr:
-            from rich.console import Console
-
-            self._console = Console(stderr=True, highlight=False, emoji=False, soft_wrap=True)
-        return self._console
-
-    @property
     def shows_progress(self) -> bool:
         """True if a progress bar makes sense."""
         wanted = self.progress and not self.quiet and self.format == "text"
@@ -59,13 +49,52 @@ class State:
 state = State()
 
 
-def say(text: str = "", **style: Any) -> None:
-    """Print a line for people to stderr, unless `--quiet` is set."""
+def say(text: str = "", *, style: str = "") -> None:
+    """Print progress or a status message to stderr, unless `--quiet` is set."""
     if not state.quiet:
-        if sys.stderr.isatty() or "FORCE_COLOR" in os.environ:
-            state.console.print(printable(text), markup=False, **style)
-        else:  # loading rich takes longer than many commands
-            warn(text)
+        _write_line(sys.stderr, text, style)
+
+
+def put_text(text: str = "", *, style: str = "", wrap: bool = True) -> None:
+    """Print a line of the text report to stdout, or to stderr if stdout has another format.
+
+    Args:
+        text: One or more lines.
+        style: A style of the library rich, such as `bold red`. Only terminals show it.
+        wrap: Wrap to the terminal's width. Pass False for commands that the user may copy.
+    """
+    if state.quiet and state.format != "text":
+        return
+    width = report_width()
+    if wrap and width is not None:
+        from simswarm.report.wrapping import wrap_line
+
+        text = "\n".join(part for line in text.split("\n") for part in wrap_line(line, width))
+    _write_line(_report_stream(), text, style)
+
+
+def put_detail(text: str = "", *, style: str = "", wrap: bool = True) -> None:
+    """Print a line of the text report as `put_text` does, unless `--quiet` is set."""
+    if not state.quiet:
+        put_text(text, style=style, wrap=wrap)
+
+
+def report_width() -> int | None:
+    """Return `COLUMNS` or the width of the report's terminal; None for a file or a pipe."""
+    requested = os.environ.get("COLUMNS", "")
+    if requested.isdecimal():
+        columns = int(requested)
+    else:
+        try:
+            columns = os.get_terminal_size(_report_stream().fileno()).columns
+        except (OSError, ValueError):
+            return None
+    # A terminal whose size was never set reports 0.
+    return max(columns, MIN_WIDTH) if columns else None
+
+
+def _report_stream() -> TextIO:
+    return sys.stdout if state.format == "text" else sys.stderr
 
 
 def warn(text: str) -> None:
@@ -74,20 +103,32 @@ def warn(text: str) -> None:
 
 
 def put(text: str) -> None:
-    """Print a line of the result to stdout, without buffering, so that it keeps its place among the
-    lines on stderr."""
+    """Print data, a path or a row of a table to stdout, without wrapping or buffering it."""
     _write_line(sys.stdout, text)
 
 
-def _write_line(stream: TextIO, text: str) -> None:
+def _write_line(stream: TextIO, text: str, style: str = "") -> None:
     """Write a line. If the reader has gone, as `head` does, the command goes on without it, so that
     its files and its exit code are the same."""
+    text = printable(text)
+    if style and (stream.isatty() or "FORCE_COLOR" in os.environ):
+        text = _add_style(stream, text, style)
     try:
-        stream.write(printable(text) + "\n")
+        stream.write(text + "\n")
         stream.flush()
     except BrokenPipeError:
         discard_output(stream)
         state.is_stdout_closed |= stream is sys.stdout
+
+
+def _add_style(stream: TextIO, text: str, style: str) -> str:
+    """Add the escape sequences of a style, as far as the terminal and `NO_COLOR` allow."""
+    from rich.console import Console  # importing rich takes longer than many commands
+
+    console = Console(file=stream, highlight=False, emoji=False, markup=False, soft_wrap=True)
+    with console.capture() as styled:
+        console.print(text, style=style, end="")
+    return styled.get()
 
 
 def discard_output(stream: TextIO) -> None:

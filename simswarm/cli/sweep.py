@@ -14,7 +14,7 @@ from simswarm.cli.exits import BUG, FAILED, OK, UNDECIDED, InvalidUsage, guarded
 from simswarm.cli.progress import counted_runs
 from simswarm.cli.run import FILE, SET, overrides, repeat_arguments
 from simswarm.cli.show import run_command, warn_of_files
-from simswarm.cli.state import put, put_json, say, state
+from simswarm.cli.state import put_detail, put_json, put_text, say, state
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.swarm.base.words import plural
 
@@ -101,7 +101,7 @@ def _show_plan(running: Sweep) -> None:
     plan = running.plan
     cells = plural(len(plan.cells), "cell")
     seeds = plural(len(plan.seeds), "seed")
-    say(f"{plan.scenario.name}: {cells} × {seeds} = {plural(plan.total, 'run')}")
+    put_detail(f"{plan.scenario.name}: {cells} × {seeds} = {plural(plan.total, 'run')}")
     if running.rows:
         say(f"{len(running.rows):,} of them are done already in {running.folder}")
 
@@ -141,8 +141,8 @@ def show_failures(failures: Sequence[dict[str, Any]]) -> None:
         seeds = failure["seeds"]
         more = f" and {len(seeds) - SEEDS_SHOWN:,} more" if len(seeds) > SEEDS_SHOWN else ""
         shown = ", ".join(map(str, seeds[:SEEDS_SHOWN]))
-        say(f"{failure['verdict'].upper()}  seed{'s' * (len(seeds) > 1)} {shown}{more}")
-        say(f"  again  {failure['again']}")
+        put_detail(f"{failure['verdict'].upper()}  seed{'s' * (len(seeds) > 1)} {shown}{more}")
+        put_detail(f"  again  {failure['again']}", wrap=False)
 
 
 def _report(running: Sweep, paths: list[Path], asked: Sequence[str]) -> None:
@@ -155,17 +155,17 @@ def _report(running: Sweep, paths: list[Path], asked: Sequence[str]) -> None:
         for summary in summaries:
             _show_cell(summary)
         for line in guess_lines(running.guesses()):
-            put(f"guess {line}")
+            put_text(f"guess {line}")
     else:
         put_json(_json(running, summaries, paths) | {"failures": failures})
     show_failures(failures)
     if failures and (bundles := running.folder / "failures").is_dir():
-        say(f"bundles of the first of these runs are in {bundles}")
+        put_detail(f"bundles of the first of these runs are in {bundles}")
     for row in running.table():
         if row["verdict"] == "bug":
             say(f"bug in simswarm at seed {row['seed']}: {row['error']}", style="bold red")
-    say(f"wrote {', '.join(str(path) for path in paths)}")
-    say(f"look  simswarm plot {running.folder}")
+    put_detail(f"wrote {', '.join(str(path) for path in paths)}")
+    put_detail(f"look  simswarm plot {running.folder}", wrap=False)
     if verdicts.get("bug"):
         raise typer.Exit(BUG)
     if verdicts.get("fail"):
@@ -176,9 +176,9 @@ def _report(running: Sweep, paths: list[Path], asked: Sequence[str]) -> None:
 def _show_cell(summary: CellSummary) -> None:
     low, high = summary.interval
     share = f"{summary.passed} of {summary.runs} pass ({low:.1%} to {high:.1%})"
-    put(f"{summary.cell.words}: {share}")
+    put_text(f"{summary.cell.words}: {share}")
     for name, sample in summary.samples.items():
-        put(f"    {name:<20} {sample.words}")
+        put_text(f"    {name:<20} {sample.words}")
 
 
 def _json(running: Sweep, summaries: list[CellSummary], paths: list[Path]) -> dict[str, Any]:

@@ -24,7 +24,7 @@ from simswarm.cli.exits import FAILED, INTERRUPTED, OK, UNDECIDED, InvalidUsage
 from simswarm.cli.live import ALLOW_PRIVILEGES, ON, check_before_run, live, live_options
 from simswarm.cli.progress import activity, counted_runs, simulated_time
 from simswarm.cli.run import FILE, SET, overrides, repeat_arguments
-from simswarm.cli.state import put, put_result, say, state
+from simswarm.cli.state import put, put_detail, put_result, put_text, say, state
 from simswarm.cli.sweep import JOBS, read_seeds
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.swarm.base.errors import ScenarioError, SimswarmError, Unavailable
@@ -301,10 +301,10 @@ def _report(
             put(line)
         put("")
         for column, why in found.refused.items():
-            put(f"the column {column} was refused: {why}")
+            put_text(f"the column {column} was refused: {why}")
         for column, why in found.failures.items():
-            put(f"a run of the column {column} didn't start: {why}")
-        put("UNDECIDED  interrupted" if is_interrupted else verdict(validation))
+            put_text(f"a run of the column {column} didn't start: {why}")
+        put_text("UNDECIDED  interrupted" if is_interrupted else verdict(validation))
 
     answer = validation.to_json() | {"refused": found.refused, "not_started": found.failures}
     answer["simulated_bundle"] = None if found.example is None else str(found.example)
@@ -320,15 +320,19 @@ def _suggest(
     """Print the commands to try next."""
     if not found.runs:
         return
-    say()
+    put_detail()
     paths = [run.path for run in found.runs]
     if is_interrupted:
         saved = [word for path in paths for word in ("--bundle", path)]
-        say(f"  judge them  simswarm validate {shlex.join([*asked, *saved])}")
+        put_detail(f"  judge them  simswarm validate {shlex.join([*asked, *saved])}", wrap=False)
     if found.example is not None:
         missed = [fact.column for fact in validation.differences if fact.decides]
         for one in validation.expectations:
             missed += [column for column, cell in one.real.items() if cell.predicted is False]
         shown = [run.path for run in found.runs if run.column in missed] or paths
-        say(f"  see it      simswarm view {shlex.join([str(found.example), shown[-1]])}")
-    say(f"  measure     simswarm calibrate {shlex.join(paths)} --out measured.yaml")
+        put_detail(
+            f"  see it      simswarm view {shlex.join([str(found.example), shown[-1]])}", wrap=False
+        )
+    put_detail(
+        f"  measure     simswarm calibrate {shlex.join(paths)} --out measured.yaml", wrap=False
+    )

@@ -102,7 +102,7 @@ def _run(name: str, seed: int | None, set: list[str] | None) -> Path:
     from simswarm.scenario.shipped import find_scenario
 
     scenario = load_scenario(find_scenario(name), settings(set or []), runnable=True)
-    done = perform(scenario, seed, None)
+    done = perform(scenario, seed, None, with_header=False)
     if done.recorded_digest is not None and done.misses_recorded_digest:
         say(f"warning: {done.recorded_digest.message}", style="yellow")
     done.command = run_command(*repeat_arguments(name, set), "--seed", done.seed)
@@ -135,7 +135,8 @@ def _with_full_trace(bundle: Bundle) -> Recording:
     if recording.has_raft_steps:
         return recording
     say("running it again to record every message")
-    again = perform(recording.scenario.model_copy(update={"x_trace": "full"}), None, None)
+    fully_traced = recording.scenario.model_copy(update={"x_trace": "full"})
+    again = perform(fully_traced, None, None, with_header=False)
     if again.digest != bundle.result.get("digest"):
         version = bundle.meta.get("simswarm")
         raise InvalidUsage(

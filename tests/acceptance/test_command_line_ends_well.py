@@ -96,10 +96,10 @@ def test_every_command_answers_with_one_json_object(cli, words):
 
 
 def test_a_place_that_cannot_be_written_to_is_found_out_before_the_run(cli):
-    code, _, err = cli("run", "tiny.yaml", "--out", "tiny.yaml")
+    code, out, err = cli("run", "tiny.yaml", "--out", "tiny.yaml")
     assert code == 2
     assert "tiny.yaml: File exists" in err
-    assert "swarm is up" not in err
+    assert "swarm is up" not in out
 
 
 @pytest.mark.parametrize(

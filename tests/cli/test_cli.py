@@ -62,17 +62,18 @@ def newest(here: Path) -> Bundle:
     return Bundle(paths[-1])
 
 
-def test_a_run_tells_its_story_on_stderr_and_its_verdict_on_stdout(cli, here):
+def test_a_run_prints_its_whole_report_on_stdout(cli, here):
     code, out, err = cli("run", "tiny.yaml")
     assert code == 0
     assert "PASS  comes up" in out
     assert "margin" in out
     assert re.search(r"1 of 1 expectation and (\d+) of \1 invariants held", out)
-    assert "swarm is up, leader m1" in err
-    assert "tiny · 3 managers, 1 worker · network lan · seed 1" in err
-    assert "1 seed: an example, not a probability · processing takes no time in this model" in err
-    assert "again     simswarm run tiny.yaml --seed 1" in err
-    assert f"exactly   simswarm replay {newest(here).path.relative_to(here)}" in err
+    assert "swarm is up, leader m1" in out
+    assert "tiny · 3 managers, 1 worker · network lan · seed 1" in out
+    assert "1 seed: an example, not a probability · processing takes no time in this model" in out
+    assert "again     simswarm run tiny.yaml --seed 1" in out
+    assert f"exactly   simswarm replay {newest(here).path.relative_to(here)}" in out
+    assert err == ""
 
 
 def again(said: str) -> str:
@@ -85,14 +86,14 @@ def test_the_line_again_repeats_exactly_the_same_run(cli, here):
     words = ["--set", 'images={"nginx": {start: 3s}}', "--set", "cluster.workers=2"]
     words += ["--until", "20s", "--fork-at", "10s", "--seed", "7"]
     words += ["--with", "crash: m1", "--with", "{id: it,\n scale: {web: 3}}"]
-    _, _, err = cli("run", "my swarm's.yaml", *words)
+    _, out, _ = cli("run", "my swarm's.yaml", *words)
     digest = newest(here).result["digest"]
-    shell = ["bash", "-c", f'for word in {again(err)}; do printf "%s\\0" "$word"; done']
+    shell = ["bash", "-c", f'for word in {again(out)}; do printf "%s\\0" "$word"; done']
     typed = subprocess.run(shell, capture_output=True, text=True, check=True).stdout.split("\0")
     assert typed[:3] == ["simswarm", "run", "my swarm's.yaml"]
-    _, _, said = cli(*typed[1:-1])
+    _, said, _ = cli(*typed[1:-1])
     assert newest(here).result["digest"] == digest
-    assert again(said) == again(err)
+    assert again(said) == again(out)
     # each of the settings makes another run
     for flag in ("--set", "--until", "--with", "--seed"):
         at = typed.index(flag)
@@ -124,11 +125,11 @@ def test_quiet_leaves_only_the_result(cli):
 
 
 def test_a_failed_expectation_ends_in_1_and_names_its_line(cli, here):
-    code, out, err = cli("run", variant(here, "fail.yaml", "within: 14s", "within: 1s"))
+    code, out, _ = cli("run", variant(here, "fail.yaml", "within: 14s", "within: 1s"))
     assert code == 1
     assert "FAIL  comes up" in out
     assert "at fail.yaml:8" in out
-    assert "this is   simswarm" in err
+    assert "this is   simswarm" in out
 
 
 def test_an_open_question_ends_in_3(cli):
@@ -205,9 +206,9 @@ def test_an_interrupt_ends_in_130(cli, monkeypatch):
 
 @pytest.mark.slow
 def test_verify_runs_again_in_a_second_process(cli):
-    code, _, err = cli("run", "tiny.yaml", "--verify")
+    code, out, _ = cli("run", "tiny.yaml", "--verify")
     assert code == 0
-    assert "identical in a second process: sha256:" in err
+    assert "identical in a second process: sha256:" in out
 
 
 @pytest.mark.slow
@@ -218,10 +219,10 @@ def test_a_run_that_is_not_the_same_again_ends_in_5_and_names_the_step(cli, monk
         return honest({**request, "lock": request["lock"].replace("seed: 1", "seed: 2")})
 
     monkeypatch.setattr(determinism, "ask_new_process", lying)
-    code, _, err = cli("run", "tiny.yaml", "--verify")
+    code, out, _ = cli("run", "tiny.yaml", "--verify")
     assert code == 5
-    assert "NOT DETERMINISTIC: step " in err
-    assert "elsewhere  t=" in err
+    assert "NOT DETERMINISTIC: step " in out
+    assert "elsewhere  t=" in out
 
 
 def test_replay_is_the_same_run_and_says_so(cli, here):
@@ -335,11 +336,11 @@ def test_check_reports_everything_at_once_and_ends_in_2(cli, here):
 
 
 def test_the_demo_is_the_leader_crash(cli):
-    code, out, err = cli("demo")
+    code, out, _ = cli("demo")
     assert code == 0
-    assert "leader-crash" in err
+    assert "leader-crash" in out
     assert re.search(r"4 of 4 expectations and (\d+) of \1 invariants held", out)
-    assert "try it    simswarm run leader-crash" in err
+    assert "try it    simswarm run leader-crash" in out
     assert "worker-crash" in cli("demo", "--list")[1]
 
 
@@ -359,14 +360,14 @@ def test_a_question_comes_before_the_story_and_its_answer_after_the_verdict(cli,
 def test_predict_waits_between_an_event_and_its_consequence(cli, monkeypatch):
     class Keyboard(io.StringIO):
         def readline(self):
-            sys.stderr.write("KEY\n")
+            sys.stdout.write("KEY\n")
             return "\n"
 
     monkeypatch.setattr(sys, "stdin", Keyboard())
-    code, _, err = cli("run", "leader-crash", "--predict")
-    before, after = err.split("KEY\n", 1)
+    code, out, _ = cli("run", "leader-crash", "--predict")
+    before, after = out.split("KEY\n", 1)
     assert code == 0
-    assert "m1 loses power" in before.splitlines()[-2]
+    assert "m1 loses power" in before.splitlines()[-1]
     assert "no leader for" in after.splitlines()[0]
 
 
@@ -578,12 +579,12 @@ def test_ctrl_c_keeps_bundle_and_trace_in_every_phase(
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
     press_ctrl_c_before(monkeypatch, owner, name)
     try:
-        code, _, err = cli("run", "tiny.yaml", "--trace", "t.ndjson", *flags)
+        code, out, err = cli("run", "tiny.yaml", "--trace", "t.ndjson", *flags)
     finally:
         signal.signal(signal.SIGINT, before)
     bundle = newest(here)
     assert (code, bundle.result["verdict"]) == (130, verdict)
-    assert bundle.path.name in err
+    assert bundle.path.name in out + err
     assert (here / "t.ndjson").read_bytes().splitlines() == list(bundle.lines())
 
 

@@ -228,7 +228,7 @@ def test_nothing_found_is_lost_when_making_it_small_is_stopped(capsys, tmp_path)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Managers, "shrink", stopped)
         assert run(["hunt", *words]) == 130
-    assert "go on with the same command" in capsys.readouterr().err
+    assert "go on with the same command" in capsys.readouterr().out
     path = next(tmp_path.glob("r02-swarm-*.yaml"))
     assert run(["run", str(path), "--out", str(tmp_path), "-q"]) == 1
     capsys.readouterr()

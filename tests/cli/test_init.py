@@ -116,7 +116,7 @@ def test_no_variable_or_password_gets_into_the_scenario(capsys):
     Path("site.env").write_text("SITE=lisbon\nPORT=6543\n")
     given = ["--env", "TAG=v7rc", "--env", "DB_PASSWORD=hunter2"]
     assert run(["init", "stack.yml", "--env-file", "site.env", *given]) == 0
-    shown = SCENARIO.read_text() + capsys.readouterr().err
+    shown = SCENARIO.read_text() + "".join(capsys.readouterr())
     assert [one for one in ("v7rc", "hunter2", "lisbon", "6543", "literal") if one in shown] == []
     assert "--env TAG=… --env DB_PASSWORD=…" in shown
     scenario = load_scenario(SCENARIO, {"env.TAG": "v7rc"})

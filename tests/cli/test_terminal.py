@@ -48,7 +48,7 @@ def test_texts_of_a_scenario_are_escaped(printed, tmp_path, format):
     (tmp_path / "t.yaml").write_text(SCENARIO)
     code, out, err = printed("--format", format, "run", "t.yaml", "--out", "kept")
     assert code == 1
-    assert r"\u001b]0;owned\u0007" in err
+    assert r"\u001b]0;owned\u0007" in (out if format == "text" else err)
     assert "owned" in out
     (bundle,) = tmp_path.glob("kept/*.swrun")
     code, out, _ = printed("--format", format, "trace", bundle)

@@ -28,7 +28,7 @@ OPEN = "{always: time > 1, during: 5s..9s}"
 )
 def test_the_totals_say_what_decided_the_verdict(expectations, totals, monkeypatch):
     lines = []
-    monkeypatch.setattr(show, "_line", lambda text, style="": lines.append(text))
+    monkeypatch.setattr(show, "put_text", lambda text, style="": lines.append(text))
     show.verdicts(simswarm.run(f"{SMALL}expect: [{', '.join(expectations)}]"))
     assert lines[-1].startswith(f"  {totals}")
 

@@ -32,19 +32,21 @@ def groups(entries: Iterable[Entry]) -> list[list[Entry]]:
     return list(found.values())
 
 
-def text(report: Report, folder: Path) -> Iterator[str]:
-    """Yield the lines of a report; `folder` has its scenarios."""
-    yield from _wrapped(f"{report.name} · ", " · ".join(_routes(report)) or "no way in was found")
+def text(report: Report, folder: Path, width: int = WIDTH) -> Iterator[str]:
+    """Yield the lines of a report, wrapped to `width`; `folder` has its scenarios."""
+    yield from _wrapped(
+        f"{report.name} · ", " · ".join(_routes(report)) or "no way in was found", width
+    )
     for number, assumed in enumerate(report.assumed):
-        yield from _wrapped("assumed " if number == 0 else _INDENT, assumed)
+        yield from _wrapped("assumed " if number == 0 else _INDENT, assumed, width)
     for group in groups(one for one in report.entries if not one.accepted):
         yield ""
-        yield from group_lines(group)
+        yield from group_lines(group, width)
         yield f"{_INDENT}see    simswarm view {shlex.quote(str(folder / group[0].file_name))}"
     for group in groups(one for one in report.entries if one.accepted):
         yield ""
         names = ", ".join(" of ".join(filter(None, one.finding.key)) for one in group)
-        yield from _wrapped("accepted  ", f"{names}: {group[0].accepted}")
+        yield from _wrapped("accepted  ", f"{names}: {group[0].accepted}", width)
     if by_hand := list(_by_hand(report.changes, report.version)):
         yield from ("", *by_hand)
     if any(report.effects.values()):
@@ -52,7 +54,7 @@ def text(report: Report, folder: Path) -> Iterator[str]:
     if report.unchecked:
         yield ""
     for reason in report.unchecked:
-        yield from _wrapped("not checked  ", reason)
+        yield from _wrapped("not checked  ", reason, width)
 
 
 def _routes(report: Report) -> Iterator[str]:
@@ -64,7 +66,7 @@ def _routes(report: Report) -> Iterator[str]:
             yield " -> ".join(("operators" if is_tool else "customers", *path))
 
 
-def group_lines(group: Sequence[Entry]) -> Iterator[str]:
+def group_lines(group: Sequence[Entry], width: int = WIDTH) -> Iterator[str]:
     """Yield the lines of findings with one cause: consequences, cause, guesses and fix."""
     first, label = group[0], group[0].finding.severity.upper()
     patched = {one.finding.service: one.finding for one in group if one.finding.check == "patching"}
@@ -76,11 +78,12 @@ def group_lines(group: Sequence[Entry]) -> Iterator[str]:
             if finding.check == "patching":
                 continue
             message += f"; {duration(patched[finding.service].seconds)} in a patch"
-        line, place = f"{label:<8}{message}", f"{finding.place.file}:{finding.place.line}"
-        yield f"{line}  {place:>{max(WIDTH - len(line) - 2, 0)}}"
+        yield from _headline(label, message, f"{finding.place.file}:{finding.place.line}", width)
         label = ""
-    yield from _part("cause", first.finding.cause + ("" if first.is_new else " (not new)"))
-    yield from _part("guess", _joined(guess for one in group for guess in one.finding.guesses))
+    yield from _part("cause", first.finding.cause + ("" if first.is_new else " (not new)"), width)
+    yield from _part(
+        "guess", _joined(guess for one in group for guess in one.finding.guesses), width
+    )
     by_proposal: dict[tuple[str, bool], list[Entry]] = {}
     for entry in group:
         key = (entry.fix.words, entry.fix.holds) if entry.fix else (entry.advice, False)
@@ -89,10 +92,18 @@ def group_lines(group: Sequence[Entry]) -> Iterator[str]:
         names = ", ".join(dict.fromkeys(entry.finding.service or "" for entry in entries))
         fixes = [entry.fix for entry in entries if entry.fix is not None]
         yield from _part(
-            "fix", f"{names}: {proposal}" if proposal and len(by_proposal) > 1 else proposal
+            "fix", f"{names}: {proposal}" if proposal and len(by_proposal) > 1 else proposal, width
         )
-        yield from _part("tried", _joined(map(_result, fixes)))
-        yield from _part("price", _joined(cost for fix in fixes for cost in fix.price))
+        yield from _part("tried", _joined(map(_result, fixes)), width)
+        yield from _part("price", _joined(cost for fix in fixes for cost in fix.price), width)
+
+
+def _headline(label: str, message: str, place: str, width: int) -> list[str]:
+    """Wrap a finding's message, with its place at the right margin of the last line."""
+    *lines, last = _wrapped(f"{label:<8}", message, width)
+    if len(f"{last}  {place}") > width:
+        return [*lines, last, place.rjust(width)]
+    return [*lines, last + place.rjust(width - len(last))]
 
 
 def _result(fix: Fix) -> str:
@@ -108,14 +119,14 @@ def _joined(texts: Iterable[str]) -> str:
     return "; ".join(dict.fromkeys(texts))
 
 
-def _part(label: str, words: str) -> list[str]:
-    return _wrapped(f"{_INDENT}{label:<7}", words) if words else []
+def _part(label: str, words: str, width: int) -> list[str]:
+    return _wrapped(f"{_INDENT}{label:<7}", words, width) if words else []
 
 
-def _wrapped(head: str, words: str) -> list[str]:
+def _wrapped(head: str, words: str, width: int) -> list[str]:
     return textwrap.wrap(
         words,
-        WIDTH,
+        width,
         initial_indent=head,
         subsequent_indent=" " * len(head),
         break_long_words=False,
