@@ -390,6 +390,7 @@ class DockerRunner(RealTimeRunner):
         allow_privileges: bool = False,
     ) -> None:
         super().__init__(scenario, world, until=until, allow_privileges=allow_privileges)
+        world.configure_containers(allow_privileges=allow_privileges)
         simulation = self.simulation
         world.on_applied = lambda manager, changes, index: simulation.on_committed(changes, index)
         simulation.expectations.checkers = [*map(observing, simulation.expectations.checkers)]

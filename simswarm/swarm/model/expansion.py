@@ -22,6 +22,9 @@ from simswarm.swarm.model.objects import NodeDescription, Task
 from simswarm.swarm.model.secrets_configs import SecretOrConfigKind, SecretOrConfigSpec
 from simswarm.swarm.model.specs import ContainerSpec, Mount
 
+_EXPANDED_OPTIONS = {"labels": "volume labels", "driver_opts": "volume driver config"}
+"""The groups of a mount's options whose values are templates, with their names in errors."""
+
 
 def expand_templates(task: Task, node: NodeDescription) -> ContainerSpec:
     """Return the container spec of a task with all templates expanded.
@@ -72,8 +75,8 @@ def _has_template(spec: ContainerSpec) -> bool:
     return any("{{" in text for text in texts)
 
 
-def _texts(mount: Mount) -> tuple[str, str]:
-    return mount.source, mount.target
+def _texts(mount: Mount) -> tuple[str, ...]:
+    return mount.source, mount.target, *(value for _, value in mount.options)
 
 
 def _context(task: Task, node: NodeDescription) -> Struct:
@@ -108,9 +111,19 @@ def _variable(text: str, context: Struct) -> str:
 def _mount(mount: Mount, context: Struct) -> Mount:
     source, target = (
         _filled(text, context, f'expanding mounts failed: expanding mount {what} "{text}"')
-        for what, text in zip(("source", "target"), _texts(mount), strict=True)
+        for what, text in (("source", mount.source), ("target", mount.target))
     )
-    return replace(mount, source=source, target=target)
+    options = tuple((key, _expand_option(key, value, context)) for key, value in mount.options)
+    return replace(mount, source=source, target=target, options=options)
+
+
+def _expand_option(key: str, value: str, context: Struct) -> str:
+    group, _, name = key.partition(".")
+    if group not in _EXPANDED_OPTIONS:
+        return value
+    # Swarm's message shows the empty result in place of the template.
+    entry = f'{_EXPANDED_OPTIONS[group]}: expanding map entry "{name}"=""'
+    return _filled(value, context, f"expanding mounts failed: expanding {entry}")
 
 
 def _filled(text: str, context: Struct, failed: str) -> str:

@@ -8,6 +8,7 @@ Not here: passing them on (`live/docker.py`), reporting them (`runner/live/suppo
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from operator import attrgetter
 
@@ -76,6 +77,10 @@ LEFT_OUT: Mapping[str, str] = {
 _HARMLESS_ULIMITS = ("core", "cpu", "data", "fsize", "locks", "nofile", "nproc", "rss", "stack")
 """The others can grant real-time priority or memory that the host can't reclaim."""
 _TMPFS_FLAGS = frozenset(("", "size", "mode", "uid", "gid", "noexec", "nosuid", "nodev"))
+_SLOT_TEMPLATE = re.compile(r"\{\{ *\.Task\.Slot *\}\}")
+"""Expands to a number or a node's id, so it can't add a mount flag."""
+_UNPRIVILEGED_MOUNTS = ("volume", "tmpfs", "cluster", "image", "npipe")
+"""Listed instead of `bind`, because dockerd also reads an empty type and other cases as `bind`."""
 
 
 def left_out(task: TaskSpec) -> Iterator[str]:
@@ -92,7 +97,11 @@ def left_out(task: TaskSpec) -> Iterator[str]:
 
 
 def privileges(options: ContainerOptions, mounts: Iterable[ContainerMount]) -> list[str]:
-    """Return the settings that give a container more power over its host than it has by default."""
+    """Return the settings that give a container more power over its host than it has by default.
+
+    The mounts may contain templates. A template counts as the worst text that it can expand to:
+    labels and host names can change after this check, and Docker's agents don't check again.
+    """
     security = options.security.options if options.security else []
     return [
         *(f"security option {one[:40]}" for one in security if one != NO_NEW_PRIVILEGES),
@@ -106,13 +115,17 @@ def privileges(options: ContainerOptions, mounts: Iterable[ContainerMount]) -> l
 
 def _mount_privilege(mount: ContainerMount) -> str:
     """Describe a mount of the host's files or devices; empty for any other."""
-    if mount.kind == "bind":
+    if mount.kind not in _UNPRIVILEGED_MOUNTS:
         return f"bind mount {mount.source}"
     options = dict(mount.options)
     if not any(key.startswith("driver_opts.") for key in options):
         return ""
+    description = f"driver_opts of the volume {mount.source or mount.target}"
+    flag_list = _SLOT_TEMPLATE.sub("1", options.get("driver_opts.o", ""))
+    if "{{" in flag_list:
+        return f"{description} (a template in 'o' can expand to any mount flag)"
     # With `bind` among the flags, the kernel ignores the type.
-    flags = {flag.partition("=")[0] for flag in options.get("driver_opts.o", "").split(",")}
+    flags = {flag.partition("=")[0] for flag in flag_list.split(",")}
     if options.get("driver_opts.type") == "tmpfs" and flags <= _TMPFS_FLAGS:
         return ""
-    return f"driver_opts of the volume {mount.source or mount.target}"
+    return description

@@ -64,3 +64,11 @@ def test_what_is_wrong_is_said_in_swarms_words(spec, words):
     with pytest.raises(InvalidSpec) as raised:
         expand_templates(task_of(**spec), NODE)
     assert words in raised.value.message
+
+
+def test_the_values_of_a_volumes_labels_and_driver_options_are_expanded():
+    slot = "{{.Task.Slot}}"
+    keys = ("driver", "driver_opts.device", f"labels.{slot}", "volume.subpath")
+    volume = Mount("volume", "data", "/data", options=tuple((key, slot) for key in keys))
+    (mount,) = expand_templates(task_of(mounts=(volume,)), NODE).mounts
+    assert mount.options == tuple(zip(keys, (slot, "3", "3", slot), strict=True))

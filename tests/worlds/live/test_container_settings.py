@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import Iterator
 from operator import attrgetter
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import docker
 import pytest
 
 from simswarm.cli.app import run as simswarm
 from simswarm.docker.spec_fields import edit_field
+from simswarm.runner.live.docker_swarm.translation import Directory, Translator
 from simswarm.runner.live.folders import folders_of
 from simswarm.runner.live.options import LiveOptions
 from simswarm.runner.live.support import check_live
@@ -21,7 +24,8 @@ from simswarm.swarm.agent.container import container_config
 from simswarm.swarm.base.engine import CreateContainer, Done, Failed, HealthCheck, Ulimit
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.objects import NodeDescription, Task, TaskState, TaskStatus
-from simswarm.swarm.model.specs import ContainerSpec, Mount, TaskSpec
+from simswarm.swarm.model.specs import ClusterSpec, ContainerSpec, Mount, ServiceSpec, TaskSpec
+from simswarm.swarm.wire import control
 from simswarm.worlds.live.container_settings import CARRIED_OUT_BY_NODES, LEFT_OUT, PASSED_ON
 from simswarm.worlds.live.docker import DockerEngine
 from simswarm.worlds.live.supervisor.state import StateFolder
@@ -249,3 +253,57 @@ def test_a_swarm_with_real_containers_is_not_used_with_engine_none(
     words = ["live", "run", str(tmp_path / "x.yaml"), "--engine", "none", "--dir", str(tmp_path)]
     assert simswarm(words) == 6
     assert "pass --engine docker" in capsys.readouterr().err
+
+
+LABEL = '{{index .Service.Labels "x"}}'
+
+
+@pytest.mark.parametrize("kind", ["simswarm", "docker"])
+@pytest.mark.parametrize(
+    ("filesystem", "flags", "is_refused"),
+    [
+        ("tmpfs", f"size={LABEL}", True),  # harmless until an update changes the label
+        ("tmpfs", 'size=1m{{printf "%c" 44}}bind', True),
+        ("tmpfs", "uid={{.Task.Slot}},size={{.Node.Hostname}}", True),
+        ("tmpfs", 'size={{.Task.Slot | printf "%s\\x2cbind"}}', True),
+        (LABEL, "size=1m", True),
+        ("tmpfs", "size=1m,uid=100{{ .Task.Slot }}", False),
+    ],
+)
+def test_a_template_that_can_add_mount_flags_needs_permission(
+    kind: str, filesystem: str, flags: str, is_refused: bool, tmp_path: Path
+) -> None:
+    options = {"type": filesystem, "device": "/run/host", "o": flags}
+    web = {"image": "there", "volumes": ["data:/data"], "deploy": {"labels": {"x": "1m"}}}
+    data = {"name": "data-{{.Task.Slot}}", "driver_opts": options}
+    stack = json.dumps({"services": {"web": web}, "volumes": {"data": data}})
+    assert ("E404" in dict(problems(f"stack: {stack}", tmp_path, kind=kind))) == is_refused
+
+
+def test_a_node_checks_the_expanded_options() -> None:
+    spec = volume(type="tmpfs", device="/", o='size={{"1m\\u002cbind"}}')
+    assert create(spec, allowed=False)[1] is None
+    (mount,) = create(spec, allowed=True)[1]["HostConfig"]["Mounts"]
+    assert mount["VolumeOptions"]["DriverConfig"]["Options"]["o"] == "size=1m,bind"
+
+
+@pytest.mark.parametrize("allowed", [False, True])
+@pytest.mark.parametrize(
+    "task",
+    [
+        volume(type="tmpfs", device="/", o=f"size={LABEL}"),
+        *(
+            changed("container.mounts", (Mount(kind, "/", "/host"),))
+            for kind in ("", "BIND", "b\u0131nd")  # dockerd reads all of these as `bind`
+        ),
+    ],
+)
+def test_dockers_swarm_is_not_asked_for_privileges_without_permission(
+    task: TaskSpec, allowed: bool
+) -> None:
+    api, spec = AsyncMock(), ServiceSpec("web", task)
+    translator = Translator(api, "m1", Directory({}, allow_privileges=allowed), ClusterSpec())
+    for request in (control.CreateService(spec), control.UpdateService("id", 1, spec)):
+        (result,) = asyncio.run(translator.execute(request))
+        assert isinstance(result, control.ServiceResult if allowed else control.CallFailed)
+    assert api.post.called == allowed

@@ -32,6 +32,7 @@ from simswarm.docker.client.operations import name_of
 from simswarm.docker.units import parse_rfc3339
 from simswarm.runner.client import OUT_OF_SEQUENCE
 from simswarm.runner.live.docker_swarm.engine_api import EngineAPI
+from simswarm.swarm.agent.container import container_mounts
 from simswarm.swarm.base.engine import LogLine
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.base.time import SECOND
@@ -40,9 +41,10 @@ from simswarm.swarm.manager.ca.bootstrap import INGRESS, PREDEFINED
 from simswarm.swarm.model import objects
 from simswarm.swarm.model.networks import MTU_OPTION, OVERLAY, AddressPlan, NetworkSpec
 from simswarm.swarm.model.secrets_configs import SecretOrConfigSpec
-from simswarm.swarm.model.specs import ClusterSpec, NodeSpec
+from simswarm.swarm.model.specs import ClusterSpec, NodeSpec, ServiceSpec
 from simswarm.swarm.wire import control
 from simswarm.swarm.wire.logs import LogLines, LogsEnded, SubscribeLogs
+from simswarm.worlds.live.container_settings import ALLOW_FLAG, privileges
 from simswarm.worlds.live.guest.lan import MTU
 from simswarm.worlds.live.network_names import name_in_engine, with_scenario_name
 
@@ -67,6 +69,8 @@ class Directory:
     """A node's name in the scenario → its address on the LAN."""
     names: dict[str, str] = field(default_factory=dict)
     """A host name → the node's name in the scenario, where they differ."""
+    allow_privileges: bool = False
+    """True if the user lets services have privileges on these machines."""
 
     def read_node(self, item: Json) -> objects.Node:
         """Convert a node, with its name in the scenario."""
@@ -132,11 +136,11 @@ class Translator:
         api = self._api
         match request:
             case control.CreateService(spec):
-                created = await api.post("/services/create", spec_json(spec))
+                created = await api.post("/services/create", self._encode_service(spec))
                 return control.ServiceResult(objects.Service(created["ID"], spec))
             case control.UpdateService(id, version, spec, rollback):
                 query = {"version": version} | omit_empty(rollback=rollback and "previous")
-                await api.post(f"/services/{id}/update", spec_json(spec), **query)
+                await api.post(f"/services/{id}/update", self._encode_service(spec), **query)
                 return control.ServiceResult(objects.Service(id, spec))
             case control.UpdateNode(id, version, node):
                 await api.post(f"/nodes/{id}/update", _node_body(node), version=version)
@@ -155,6 +159,17 @@ class Translator:
             case control.RemoveSecretOrConfig(kind, id):
                 return await self._remove(kind, id)
         return await self._change_swarm(request)
+
+    def _encode_service(self, spec: ServiceSpec) -> Json:
+        """Check the privileges of a final spec, and return the body of its request.
+
+        The check before a run sees an update without the service that the update is applied to.
+        """
+        container = spec.task.container
+        asked = privileges(container.options, container_mounts(container))
+        if asked and not self._directory.allow_privileges:
+            raise ApiError(403, f"not allowed without {ALLOW_FLAG}: {', '.join(asked)}")
+        return spec_json(spec)
 
     async def _change_swarm(self, request: Value) -> control.Result:
         api, own = self._api, self._directory.address(self._name)

@@ -156,6 +156,10 @@ class DockerWorld(RealTimeWorld[DockerNode]):
         for node in self.record.nodes:
             self._adopt(node.node)
 
+    def configure_containers(self, *, allow_privileges: bool) -> None:
+        """Set whether services may have privileges on their hosts."""
+        self._directory.allow_privileges = allow_privileges
+
     # ── nodes ────────────────────────────────────────────────────────────────────────────────
 
     def describe_hosts(self, configs: Sequence[NodeConfig]) -> None:
