@@ -9,7 +9,7 @@ images:
 events:
   - {at: 1s, docker: service create --name web --replicas 6 lab/web:v1}
   - {at: 1500ms, docker: service create --name glob --mode global lab/web:v1}
-  - {at: 8s, docker: node rm w3}
+  - {at: 8s, docker: node rm w3, may_fail: true}
   - {at: 8100ms, docker: node rm --force w3}
   - {at: 23s, crash: {target: w2, lose: nothing}}
   - {at: 26s, docker: node rm --force w2}

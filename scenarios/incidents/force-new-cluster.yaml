@@ -10,7 +10,7 @@ stack:
     web: {image: "web:1", deploy: {replicas: 6, placement: {constraints: [node.role == worker]}}}
 events:
   - {id: lost, at: 20s, crash: {target: [m1, m2], lose: disk}}
-  - {id: stuck, at: 40s, join: {node: m4, role: manager}}
+  - {id: stuck, at: 40s, join: {node: m4, role: manager}, may_fail: true}
   - {id: alone, at: 90s, docker: --host m3 swarm init --force-new-cluster}
   - {id: scaled, at: 95s, docker: --host m3 service scale web=9}
   - {id: fifth, at: 100s, join: {node: m5, role: manager}}

@@ -10,7 +10,7 @@ stack:
     web: {image: "web:1", deploy: {replicas: 2, placement: {constraints: [node.role == worker]}}}
 events:
   - {id: half, at: 20s, crash: m2}
-  - {id: asked, at: 45s, docker: --host m1 service scale web=4}
+  - {id: asked, at: 45s, docker: --host m1 service scale web=4, may_fail: true}
   - {id: back, at: 2m, restart: m2}
 expect:
   - {name: the leader steps down, eventually: "raft.leader == ''", after: half, within: 25s}

@@ -3,19 +3,20 @@ name: work-waits-for-a-leader
 title: Tasks that fitted a node when its leader died have not waited in vain
 seed: 3132
 cluster: {managers: 3, workers: 2}
+# The commands are meant to be under way when m2 crashes, so their clients get no response.
 events:
   - {at: 1us, partition: [[m1]]}
-  - {at: 2us, drain: m1}
+  - {at: 2us, drain: m1, may_fail: true}
   - {at: 1s3us, crash: {target: m1, lose: nothing}}
-  - {at: 1s4us, docker: service create --name web --replicas 1 --update-failure-action continue --rollback-failure-action continue app:1}
-  - {at: 1s5us, drain: m2}
-  - {at: 1s6us, drain: m3}
-  - {at: 1s7us, docker: service create --name api --replicas 1 --update-failure-action continue --rollback-failure-action continue app:1}
+  - {at: 1s4us, docker: service create --name web --replicas 1 --update-failure-action continue --rollback-failure-action continue app:1, may_fail: true}
+  - {at: 1s5us, drain: m2, may_fail: true}
+  - {at: 1s6us, drain: m3, may_fail: true}
+  - {at: 1s7us, docker: service create --name api --replicas 1 --update-failure-action continue --rollback-failure-action continue app:1, may_fail: true}
   - {at: 1s8us, restart: m1}
   - {at: 1s9us, crash: {target: m1, lose: nothing}}
   - {at: 1s10us, crash: {target: m3, lose: nothing}}
-  - {at: 1s11us, activate: m1}
-  - {at: 1s12us, activate: m2}
+  - {at: 1s11us, activate: m1, may_fail: true}
+  - {at: 1s12us, activate: m2, may_fail: true}
   - {at: 1s13us, restart: m3}
   - {at: 16s14us, crash: {target: m2, lose: nothing}}
   - {at: 16s15us, activate: m3}

@@ -11,6 +11,7 @@ events:
   - {after: init + 4s, id: whole, docker: --host w2 swarm join --token $(docker swarm join-token -q worker) m2:2377}
   - {after: whole + 1s, docker: service create --name web --replicas 10 nginx}
   - id: stranger
+    may_fail: true
     after: whole + 5s
     docker: --host w3 swarm join --token SWMTKN-1-0ljzq0tncai9ihxy6y8mmpgcytgp4el8hv1w1in1jeizdlh6jr-e2guym4d10cdaxqafqxgmmv0w m1:2377
 expect:

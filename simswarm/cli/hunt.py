@@ -395,7 +395,7 @@ def _verdict(search: Search) -> str:
 
 
 def _print_no_violation(search: Search) -> None:
-    from simswarm.experiments.hunt.swarm.failures import QUIRK
+    from simswarm.experiments.hunt.swarm.failures import QUIRK, UNMET
 
     totals = search.totals
     put_text(f"{_verdict(search)}: {_done(totals)} in {totals.cpu_seconds:.1f} CPU-seconds")
@@ -406,10 +406,15 @@ def _print_no_violation(search: Search) -> None:
             "a fault never ends, or no quorum is left"
         )
     counts = sorted(totals.counters.items())
-    seen = [f"{name} {count:,}" for name, count in counts if not name.startswith(QUIRK)]
+    seen = [f"{name} {count:,}" for name, count in counts if not name.startswith((QUIRK, UNMET))]
     quirks = [
         f"{name.removeprefix(QUIRK)} {count:,}" for name, count in counts if name.startswith(QUIRK)
     ]
+    for name, count in counts:
+        if name.startswith(UNMET):
+            put_text(
+                f"  undecided in {count:,} of {totals.runs:,} hunts: {name.removeprefix(UNMET)}"
+            )
     if seen:
         put_text(f"  reached: {', '.join(seen)}")
     put_text(f"  never reached: {', '.join(search.never_reached) or 'nothing'}")

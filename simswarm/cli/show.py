@@ -95,6 +95,10 @@ def verdicts(run: Run) -> None:
         _verdict(outcome.verdict, f"{outcome.name:<{min(width, 40)}}  {outcome.message}")
         if outcome.verdict == "fail" and outcome.line and run.scenario.file:
             put_text(f"        at {run.scenario.file}:{outcome.line}")
+    for premise in run.unmet_premises:
+        _verdict("undecided", f"{premise.name}: {premise.advice}")
+        if premise.line and run.scenario.file:
+            put_text(f"        at {run.scenario.file}:{premise.line}")
     for invariant in run.invariants:
         for violation in invariant.violations:
             _verdict("fail", f"{invariant.name}: {violation}")
@@ -133,6 +137,8 @@ def _totals(run: Run) -> str:
         invariants = "no invariant was watched"
     if unused := len(run.invariants) - len(used):
         invariants += f" ({unused} more had nothing to check)"
+    if run.unmet_premises:
+        invariants += "; not everything in the scenario happened"
     found = [outcome.verdict for outcome in run.expectations]
     expectations = plural(len(found), "expectation")
     failed, undecided = found.count("fail"), found.count("undecided")
@@ -214,16 +220,21 @@ def json_result(run: Run) -> None:
 
 
 def _outcomes(run: Run) -> Iterator[Outcome]:
-    """Yield the outcome of each expectation, of broken invariants, and else of the whole run."""
+    """Yield the outcome of expectations, unmet premises and broken invariants, else of the run."""
     from simswarm.problems import Place
     from simswarm.report.pipeline import Outcome
 
     for one in run.expectations:
         place = Place(run.scenario.file, one.line, 1) if one.line and run.scenario.file else None
         yield Outcome(one.name, STATUSES[one.verdict], one.message, place)
+    for premise in run.unmet_premises:
+        file = run.scenario.file
+        place = Place(file, premise.line, 1) if premise.line and file else None
+        yield Outcome(premise.name, "undecided", premise.advice, place)
     for invariant in run.invariants:
         if invariant.violations:
             yield Outcome(invariant.name, "failed", "\n".join(map(str, invariant.violations)))
     is_explained = any(one.verdict == run.verdict for one in run.expectations)
+    is_explained |= bool(run.unmet_premises) and not run.why_undecided
     if not is_explained and not any(one.violations for one in run.invariants):
         yield Outcome("the run", STATUSES[run.verdict], run.why_undecided or _totals(run))

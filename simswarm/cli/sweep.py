@@ -117,11 +117,15 @@ def _progress(running: Sweep) -> Iterator[Callable[[Sequence[Row]], None]]:
 def _failures(running: Sweep, asked: Sequence[str]) -> list[dict[str, Any]]:
     """Return the seeds that didn't pass, by cell and verdict, with the command for the first."""
     seeds: dict[tuple[int, str], list[int]] = {}
+    reasons: dict[tuple[int, str], str | None] = {}
     for row in running.table():
         if row["verdict"] != "pass":
             seeds.setdefault((row["cell"], row["verdict"]), []).append(row["seed"])
+            if row["verdict"] != "bug":
+                reasons.setdefault((row["cell"], row["verdict"]), row.get("error"))
     return [
         failure_json(running.plan.cells[number], verdict, found, asked)
+        | ({"reason": reason} if (reason := reasons.get((number, verdict))) else {})
         for (number, verdict), found in seeds.items()
     ]
 
@@ -142,6 +146,8 @@ def show_failures(failures: Sequence[dict[str, Any]]) -> None:
         more = f" and {len(seeds) - SEEDS_SHOWN:,} more" if len(seeds) > SEEDS_SHOWN else ""
         shown = ", ".join(map(str, seeds[:SEEDS_SHOWN]))
         put_detail(f"{failure['verdict'].upper()}  seed{'s' * (len(seeds) > 1)} {shown}{more}")
+        if "reason" in failure:
+            put_detail(f"  {failure['reason']}")
         put_detail(f"  again  {failure['again']}", wrap=False)
 
 

@@ -62,6 +62,8 @@ class ClientRequest:
     finally a `Done` with the command's output and error."""
     on_done: Callable[[Done], None] | None = None
     """Called with the result of the last attempt."""
+    on_attempt: Callable[[str, Instant, str], None] | None = None
+    """Called after every attempt with the node, the time, and the error (empty for a success)."""
     event: str | None = None
     host: str | None = None
     """The node to ask; None: any live manager."""
@@ -182,6 +184,8 @@ class Clients:
         ):
             done, said = Done(done.output, ""), ""
         results, error = self._view.action_results, without_secrets(said)
+        if request.on_attempt is not None:
+            request.on_attempt(attempt.target, self._world.t, error)
         acted = done.output or request.undecided
         results.record_command(request.event, "" if acted else error)
         if request.deploys is not None:

@@ -27,6 +27,7 @@ from simswarm.runner.operator import OperatorAction, operator_request, set_avail
 from simswarm.runner.patching import Patches
 from simswarm.runner.recorded_calls import RecordedCalls
 from simswarm.runner.sim_settings import link_fault
+from simswarm.runner.state.event_log import EventLog, Firing
 from simswarm.runner.state.targets import Resolver, absent, is_random
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.topology_faults import Links, links_between, links_out_of, named_switches
@@ -78,6 +79,9 @@ class EventExecutor:
         self._registry = digest_lookup(world, scenario)
         self._number = 0
         """The index of the current event in the file."""
+        self._firing = Firing()
+        """The result of the current event so far."""
+        self.log = EventLog()
         self._firings: dict[int, int] = {}
         """The number of firings of each event."""
         self._faults: dict[int, Event] = {}
@@ -90,7 +94,8 @@ class EventExecutor:
         """The nodes of random targets: event number → field → nodes; for the locked scenario."""
         self.warnings: list[str] = []
         self.failures: dict[int, str] = {}
-        """Events that did nothing or whose command failed: event number → the first reason."""
+        """Events that did nothing or whose command failed, without `may_fail`: event number → the
+        first reason. A served swarm reports these at once; verdicts use `log`."""
         self.commands_sent, self.commands_ended = Counter[int](), Counter[int]()
         """By event number. Commands that are repeated until they succeed aren't counted."""
 
@@ -98,10 +103,11 @@ class EventExecutor:
         """Carry out an event's action."""
         if key := event.raft_only_key:
             raise InvalidSpec(f"'{key}' works only in a hunt of managers alone")
-        self._number = number
+        self._number, self._firing = number, Firing()
         self._firings[number] = self._firings.get(number, 0) + 1
         execute = HANDLERS.get(type(event.action), EventExecutor._run_command)
         done = execute(self, event, event.action)
+        self.log.add(number, event, self._firing)
         self._world.observe_routes()
         return done
 
@@ -146,8 +152,12 @@ class EventExecutor:
         # every firing of an event draws its own random targets
         suffix = f"/{count}" if count > 1 else ""
         stream = self._entropy.fork(f"targets/{number}/{field}{suffix}")
-        nodes = Resolver(self._view, stream).nodes(targets)
-        if is_random(targets):
+        resolver = Resolver(self._view, stream)
+        nodes = resolver.nodes(targets)
+        if unmatched := resolver.find_unmatched(targets):
+            # The locked scenario keeps these targets as written, so that its verdict is the same.
+            self._firing.missed = f"the target '{write_target(unmatched[0])}' matched no node"
+        elif is_random(targets):
             self.resolved.setdefault(number, {})[field] = nodes
         return nodes
 
@@ -168,11 +178,15 @@ class EventExecutor:
         if remark is not None:
             self._warn(event, remark)
         reason = (remark or f"{event.verb} finds nothing to do") if idle is True else idle or ""
-        self._view.action_results.record_event(event.id, reason)
+        self._view.action_results.record_event(event.id, "" if event.may_fail else reason)
         # a node that is down or paused already has the fault that the event asks for
         is_in_force = bool(nodes) and isinstance(event.action, actions.Crash | actions.Pause)
         if reason and not is_in_force and not isinstance(event.action, actions.Note):
-            self.failures.setdefault(self._number, reason)
+            if not event.may_fail:
+                self.failures.setdefault(self._number, reason)
+            # `restart: all` is a common way to end whatever crashes there were, if any.
+            if not (nodes and isinstance(event.action, actions.Restart | actions.Resume)):
+                self._firing.missed = self._firing.missed or reason
         text = text or f"{event.verb} {' '.join(nodes) or 'nobody'}"
         id, verb = event.id, event.verb
         self._observe(id=id, action=verb, targets=tuple(nodes), text=text, remark=remark)
@@ -207,10 +221,13 @@ class EventExecutor:
         self._send(event, request)
         end = set_availability(nodes, Availability.ACTIVE)
         end.retry, end.fatal = SECOND, ("not found",)
-        return Undo(nodes, partial(self._send, event, end))
+        end.event = event.id
+        return Undo(nodes, partial(self._clients.ask, end))
 
     def _send(self, event: Event, request: ClientRequest) -> None:
         request.event = event.id
+        command = self._firing.start_command(f"docker {without_secrets(request.method)}")
+        request.on_attempt = command.record_attempt
         if request.retry is None:
             self.commands_sent[self._number] += 1
             request.on_done = partial(self._on_command_done, self._number, event)
@@ -222,7 +239,7 @@ class EventExecutor:
             self._warn(
                 event, f"image {image} could not be accessed on a registry to record its digest"
             )
-        if done.error:
+        if done.error and not event.may_fail:
             self.failures.setdefault(number, without_secrets(done.error).strip())
 
     def _patch(self, event: Event, action: actions.Patch) -> Undo:
@@ -233,7 +250,8 @@ class EventExecutor:
             nodes, remarks = (), ["none of these nodes is up and in the swarm: nothing is patched"]
         self._record(event, nodes, "", remarks, idle=not nodes)
         if nodes:
-            self.patches.start(event, nodes, partial(self._reboot, event))
+            command = self._firing.start_command(f"patch {' '.join(nodes)}")
+            self.patches.start(event, nodes, partial(self._reboot, event), command.complete)
         return Undo()
 
     def _join(self, event: Event, action: actions.Join) -> Undo:

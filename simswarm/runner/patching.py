@@ -72,13 +72,15 @@ class Patches:
         truth, is_known = self._view.truth, self._view.committed.node_named(name) is not None
         return is_known and name not in truth.left and not truth.is_away(name)
 
-    def start(self, event: Event, nodes: Sequence[str], boot: Boot) -> None:
+    def start(
+        self, event: Event, nodes: Sequence[str], boot: Boot, on_complete: Callable[[], None]
+    ) -> None:
         """Begin the patch of an event. At least one of the nodes can be patched now."""
         self.under_way.append(event)
         if event.id is not None and event.id not in self._view.event_times.undone:
             self._view.event_times.start_procedure(event.id)
             self._view.action_results.unfinished[event.id] = "the run ended before the patch did"
-        self._continue(self._patch_all(event, nodes, boot))
+        self._continue(self._patch_all(event, nodes, boot, on_complete))
 
     def required_until(self) -> Instant:
         """Return an estimate of the end, which lies in the future while a patch is under way.
@@ -92,7 +94,9 @@ class Patches:
         if pause is not None:
             self._world.env.call_in(pause, self._continue, patch)
 
-    def _patch_all(self, event: Event, nodes: Sequence[str], boot: Boot) -> Pauses:
+    def _patch_all(
+        self, event: Event, nodes: Sequence[str], boot: Boot, on_complete: Callable[[], None]
+    ) -> Pauses:
         assert event.patch is not None
         for done, name in enumerate(nodes):
             least = (len(nodes) - done) * (event.patch.down + UPDATE_MONITOR)
@@ -108,6 +112,7 @@ class Patches:
             finally:
                 self._busy.remove(name)
         self._record(event, "", "complete")
+        on_complete()
         if event.id is not None:
             self._view.action_results.unfinished.pop(event.id, None)
             self._view.event_times.complete_procedure(event.id, self._world.t)

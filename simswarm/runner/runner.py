@@ -40,6 +40,7 @@ from simswarm.runner.client import ClientRequest
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.faults import expand
 from simswarm.runner.images import digest_lookup
+from simswarm.runner.premises import UnmetPremise, find_unintended
 from simswarm.runner.results.guesses import Usage, relevant_guesses, run_guesses, usage_of
 from simswarm.runner.results.result import (
     ENGINE,
@@ -63,6 +64,7 @@ from simswarm.runner.state.events import unprefixed_deployment
 from simswarm.runner.state.readiness import unknown_member
 from simswarm.runner.state.shortages import shortage_notes
 from simswarm.runner.waiting import (
+    GOSSIP_PATIENCE,
     POLL_INTERVAL,
     time_limit,
     unready_reason,
@@ -181,6 +183,7 @@ class ScenarioRunner:
         self._next_view: Instant | None = 0 if views else None
         self._view_period = VIEW_PERIOD
         self._refused = ""
+        self._unsettled_gossip: str | None = None
         self.begin_failure = ""
         """With `begin: converged`, the reason why the scenario never began; else empty."""
         self._begun = time.perf_counter()
@@ -213,7 +216,7 @@ class ScenarioRunner:
             self._desynchronise_timers()
             has_requests = scenario.traffic or self.simulation.inferred.has_dependencies
             if has_requests:
-                self._wait_for_gossip(on_wait)
+                self._unsettled_gossip = self._wait_for_gossip(on_wait)
         world.use_profile(network_profile(scenario.cluster))
         world.use_topology(scenario.cluster.physical_network)
         for name, image in scenario.images.items():
@@ -231,8 +234,8 @@ class ScenarioRunner:
             self.simulation.clients.ask(first)
         self.simulation.on_swarm_up()
 
-    def _wait_for_gossip(self, on_wait: Callable[[], None] | None) -> None:
-        wait_for_gossip(self.world, self.simulation.view, on_wait)
+    def _wait_for_gossip(self, on_wait: Callable[[], None] | None) -> str | None:
+        return wait_for_gossip(self.world, self.simulation.view, on_wait)
 
     def _wait_until_ready(self, progress: Progress | None) -> None:
         """Run until the stacks are ready and move t = 0 there, or set `begin_failure`."""
@@ -246,6 +249,7 @@ class ScenarioRunner:
             if progress is not None:
                 progress(world.t, 0)
             self._run_before(world.t + POLL_INTERVAL)
+        self._unsettled_gossip = None  # being ready includes gossip
         simulation.copy.pause_nodes()
         simulation.move_origin(world.t)
         services = sorted(simulation.view.committed.services_by_name.items())
@@ -468,7 +472,24 @@ class ScenarioRunner:
             self.views,
             self.simulation.actions.resolved,
             guesses=relevant_guesses(self.guesses(), self.scenario, self.usage()),
+            failed_events=frozenset(
+                failure.number for failure in self.simulation.find_failed_events()
+            ),
         )
+
+    def find_unmet_premises(self) -> list[UnmetPremise]:
+        """Return what the scenario describes and the run has not done so far (`premises.py`)."""
+        if self.begin_failure:
+            return []
+        simulation = self.simulation
+        failures, checkers = simulation.find_failed_events(), simulation.expectations.checkers
+        unmet = list(find_unintended(failures, self.scenario, checkers, self.world.trace))
+        if self.scenario.nemesis is not None and simulation.view.event_times.began is None:
+            unmet.append(UnmetPremise("nemesis", "trigger", "the run ended before it began"))
+        if self._unsettled_gossip is not None:
+            message = f"not settled after {span(GOSSIP_PATIENCE)}, when the scenario began"
+            unmet.append(UnmetPremise("gossip", "gossip", f"{message}: {self._unsettled_gossip}"))
+        return unmet
 
     def usage(self) -> Usage:
         """Return the parts of the scenario that the run has used so far."""
@@ -487,7 +508,7 @@ class ScenarioRunner:
     def _result(self) -> Json:
         world, view, invariants = self.world, self.simulation.view, self.invariants
         elapsed = time.perf_counter() - self._begun
-        left = left_data(world.trace)
+        left, unmet = left_data(world.trace), self.find_unmet_premises()
         return {
             "simswarm": __version__,
             "engine": ENGINE,
@@ -497,11 +518,12 @@ class ScenarioRunner:
             "trace_digest": trace_digest(world.trace) if self._hashes_trace else "",
             "warnings": self._warnings() + list(dict.fromkeys(one.message for one in left)),
             "model": model_json(self.scenario, self.guesses()),
-            "verdict": overall(self.expectations, invariants),
+            "verdict": overall(self.expectations, invariants, unmet),
             "simulated_seconds": self.end / 1e9,
             "events": world.steps,
             "marks": {id: at / 1e9 for id, at in view.event_times.fired.items()},
             "expectations": [expectation_json(outcome) for outcome in self.expectations],
+            "unmet_premises": [premise._asdict() for premise in unmet],
             "invariants": [invariant_json(invariant) for invariant in invariants],
             **state_json(view),
             "data_left_behind": [one.to_json() for one in left],
@@ -538,7 +560,8 @@ class ScenarioRunner:
         services = self.simulation.view.committed.services.values()
         found += volume_driver_notes(facts.service.spec for facts in services)
         found += unused_image_notes(self.scenario).values()
-        for event in [] if self.begin_failure else self.simulation.timeline.unfired():
+        for unfired in [] if self.begin_failure else self.simulation.timeline.unfired():
+            event = unfired.event
             name = f"event '{event.id}'" if event.id is not None else f"the {event.verb} event"
             found.append(f"line {event.line}: {name} never fired")
         found += self.simulation.actions.active_faults()

@@ -31,6 +31,7 @@ from simswarm.runner.expectations.monitor import ExpectationMonitor
 from simswarm.runner.outcome.base import Observed
 from simswarm.runner.outcome.checks import OutcomeChecks
 from simswarm.runner.outcome.disturbances import Disturbances
+from simswarm.runner.state.event_log import FailedEvent
 from simswarm.runner.state.readiness import stale_tables
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.variables import snapshot
@@ -94,7 +95,8 @@ class Simulation:
         resolver = Resolver(view, entropy.fork("expect"))
         checkers = build_checkers(scenario.expect, view, resolver)
         triggers = [event.when for event in scenario.events if event.when is not None]
-        self.expectations = ExpectationMonitor(view, checkers, self._on_verdict, triggers)
+        optional = [event.id for event in scenario.events if event.may_fail and event.id]
+        self.expectations = ExpectationMonitor(view, checkers, self._on_verdict, triggers, optional)
         self.convergence = StableSpan(view, None)
         names = flow_names(scenario.traffic)
         self.traffic = TrafficRunner(world, view, self.inferred, names, entropy)
@@ -155,6 +157,11 @@ class Simulation:
         self._injections += 1
         self._next_wakeup = None
         self._schedule_wakeup()
+
+    def find_failed_events(self) -> list[FailedEvent]:
+        """Return the events that have not taken effect so far, intended or not, in file order."""
+        failures = [*self.actions.log.find_failures(), *self.timeline.unfired()]
+        return sorted(failures, key=lambda failure: failure.number)
 
     def unknown_routes(self) -> str:
         """Describe what a node, proxy or load balancer doesn't know yet; empty if nothing."""

@@ -26,6 +26,7 @@ from heapq import heappop, heappush
 from typing import Any
 
 from simswarm.runner.event_executor import EventExecutor, Undo
+from simswarm.runner.state.event_log import FailedEvent
 from simswarm.runner.state.events import EventTimes
 from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.grammar.durations import Distribution, TimeRange
@@ -205,9 +206,24 @@ class Timeline:
         self._required = max(ends)
         return self._required
 
-    def unfired(self) -> list[Event]:
-        """Return the events that never fired, in file order."""
-        return [planned.event for planned in self._plan.values() if not planned.fired]
+    def unfired(self) -> list[FailedEvent]:
+        """Return the events that have not fired, in file order, each with the reason."""
+        return [
+            FailedEvent(number, planned.event, "trigger", f"never fired: {self._explain(planned)}")
+            for number, planned in self._plan.items()
+            if not planned.fired
+        ]
+
+    def _explain(self, unfired: _Planned) -> str:
+        match unfired.event.trigger:
+            case Condition() if unfired.condition_value:
+                return "its condition was true from the start, and 'when' waits for a change"
+            case Condition():
+                return "its condition never became true"
+            case AfterEvent(id) if self._event_times.happened(id) is None:
+                return f"it was still waiting for '{id}' when the run ended"
+            case _:
+                return "the run ended before the event was due"
 
     def _fire(self, planned: _Planned, now: Instant) -> None:
         event = planned.event

@@ -21,17 +21,25 @@ GOSSIP_PATIENCE: Duration = 90 * SECOND
 """Every node has exchanged its state and its tables once in this time."""
 
 
-def wait_for_gossip(world: World, view: ClusterView, on_wait: Callable[[], None] | None) -> None:
+def wait_for_gossip(
+    world: World, view: ClusterView, on_wait: Callable[[], None] | None
+) -> str | None:
     """Run a new swarm until its nodes know each other.
 
     Simulated nodes all join within milliseconds, so some miss each other's first gossip. Requests
     would fail until the first sync, which is long past when a real swarm gets its first stack.
+
+    Returns:
+        What a node still doesn't know after `GOSSIP_PATIENCE`, or None if gossip has settled.
     """
     limit = world.now + GOSSIP_PATIENCE
-    while world.now < limit and (unknown_member(view) or stale_tables(view)):
+    while unknown := unknown_member(view) or stale_tables(view):
+        if world.now >= limit:
+            return unknown
         if on_wait is not None:
             on_wait()
         world.run(world.now + SECOND)
+    return None
 
 
 def time_limit(world: World, services: Iterable[ServiceSpec]) -> Duration:

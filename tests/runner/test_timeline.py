@@ -158,7 +158,7 @@ def test_what_waits_or_repeats_without_end_does_not_prolong_a_run():
     assert play.line.required_until() == 26 * SECOND
     play.run(26)
     assert play.line.required_until() == 26 * SECOND
-    assert [event.note.text for event in play.line.unfired()] == ["b", "c"]
+    assert [failure.event.note.text for failure in play.line.unfired()] == ["b", "c"]
 
 
 @given(st.lists(st.integers(0, 5), min_size=1, max_size=12))

@@ -70,6 +70,8 @@ def run_job(job: Job) -> list[Row]:
             run = ScenarioRunner(scenario, seed=seed, hashes_trace=False).run()
             result = run.result
             row |= {name: result[name] for name in FIGURES}
+            if run.unmet_premises:
+                row["error"] = "; ".join(map(str, run.unmet_premises))
             row["guesses"] = [str(guess) for guess in run.guesses]
             for name in job.measures:
                 row[name], row[f"{name}.waited"] = measure(result, name)

@@ -303,7 +303,7 @@ def _verdicts(run: Run) -> Verdicts:
     for one in run.expectations:
         if one.kind in KINDS:  # not `begin` and `deployed`, which only some runs have
             value = one.measured if isinstance(one.measured, float) and not one.partial else None
-            found[one.name] = one.verdict == "pass", value
+            found[one.name] = one.verdict == "pass" and not run.unmet_premises, value
     return found
 
 

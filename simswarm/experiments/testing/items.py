@@ -148,6 +148,9 @@ def _lines_of(run: Run) -> Iterator[str]:
         if expectation.verdict != "pass":
             where = f"  (line {expectation.line})" if expectation.line else ""
             yield f"{expectation.verdict}  {expectation.name}: {expectation.message}{where}"
+    for premise in run.unmet_premises:
+        where = f"  (line {premise.line})" if premise.line else ""
+        yield f"undecided  {premise.name}: {premise.advice}{where}"
     for invariant in run.invariants:
         for violation in invariant.violations:
             yield f"fail  {invariant.name}: {violation}"

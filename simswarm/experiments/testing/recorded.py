@@ -22,7 +22,7 @@ from typing import Any
 
 from simswarm.experiments.testing.arguments import stack_setting
 from simswarm.runner.client import StreamingCommand
-from simswarm.runner.cluster import Cluster
+from simswarm.runner.cluster import Cluster, CommandFailed
 from simswarm.runner.environment import SwarmEnvironment
 from simswarm.runner.results.run import Run
 from simswarm.scenario.loading.stacks import parse_docker_action
@@ -98,7 +98,11 @@ class RecordedCluster(Cluster):
         self._advance_to_event()
         written = action.model_dump(exclude_none=True)
         self._record_event(docker=action.command if len(written) == 1 else written)
-        return self._run_docker(action)
+        try:
+            return self._run_docker(action)
+        except CommandFailed:
+            self.events[-1]["may_fail"] = True
+            raise
 
     def follow(self, line: str) -> StreamingCommand:
         """Refuse the command: no scenario can contain it, so a failure couldn't be reproduced."""
@@ -162,7 +166,11 @@ class RecordedCluster(Cluster):
         elif self._stack is not None:
             parts["stack"] = dict(self._stack)
         if self.events:
-            parts["events"] = self.events
+            failed = {failure.number for failure in self._runner.simulation.find_failed_events()}
+            parts["events"] = [
+                {**event, "may_fail": True} if number in failed else event
+                for number, event in enumerate(self.events)
+            ]
         if expect:
             parts["expect"] = expect
         parts["until"] = format_duration(self._runner.world.t // MICROSECOND * MICROSECOND)

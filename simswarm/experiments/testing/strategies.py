@@ -218,10 +218,12 @@ def _with_recovery(
     """Return the scenario with its events in order, the end of all faults, and the expectations
     after it."""
     expected: dict[str, Any] = {"within": settle}
+    # A fault can break a command, or take away the target of another fault.
+    events = [{**event, "may_fail": True} for event in events]
     if settle is not None and events:
         end = format_duration(END)
         events = [*events, {"id": "healed", "at": end, "heal": "all"}]
-        events += [{"at": end, **event} for event in last]
+        events += [{"at": end, **event, "may_fail": True} for event in last]
         expected = {"after": "healed", **expected}
     if events:
         parts = {**parts, "events": events}
@@ -249,7 +251,8 @@ def simulate(
         check: True to require that every invariant and every expectation holds.
 
     Raises:
-        AssertionError: an invariant or expectation did not hold; the message says which.
+        AssertionError: an invariant or expectation did not hold, or an event without `may_fail`
+            did not take effect; the message says which.
     """
     if isinstance(scenario, Drawn):
         save_if_test_fails(scenario)
@@ -287,4 +290,4 @@ def broken(done: Run) -> list[str]:
         for expectation in done.expectations
         if expectation.verdict == "fail"
     ]
-    return wrong
+    return wrong + [f"{premise.name}: {premise.advice}" for premise in done.unmet_premises]

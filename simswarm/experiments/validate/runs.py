@@ -161,6 +161,13 @@ def _deviations(bundle: Bundle, history: History) -> tuple[str, ...]:
 
 def _sample(result: Json, history: History, spans: tuple[Span, ...]) -> Sample:
     outcomes = {str(one["name"]): _outcome(one) for one in result["expectations"]}
+    if unmet := result.get("unmet_premises"):
+        # Two runs that pass without the scenario's faults confirm nothing about those faults.
+        undecided = Outcome("undecided", None, f"{unmet[0]['name']}: {unmet[0]['message']}")
+        outcomes = {
+            name: undecided if outcome.verdict == "pass" else outcome
+            for name, outcome in outcomes.items()
+        }
     broken = {
         str(one["name"]): str(one["violations"][0]["message"])
         for one in result["invariants"]

@@ -76,6 +76,10 @@ class Recording:
             ]
             if invariant.get("stopped"):
                 checks.append(Check("undecided", f"{name}: {invariant['stopped']}"))
+        checks += [
+            Check("undecided", f"{premise['name']}: {premise['message']}")
+            for premise in self.result.get("unmet_premises", ())
+        ]
         return checks + [
             Check(outcome["verdict"], f"{outcome['name']}: {outcome['message']}", outcome["at"])
             for outcome in self.result.get("expectations", ())

@@ -3,9 +3,9 @@
 At the end, a verdict is replaced if what the expectation takes for granted didn't happen:
 
     its stack isn't deployed            fail, whatever was observed, with docker's message
-    its event had no effect             undecided
+    its event had no effect             undecided, unless the event has `may_fail`
     its patch didn't come to its end    undecided, unless it has failed
-    its event's command was refused     undecided, unless an expectation is about the answer
+    its event's command was refused     likewise, unless an expectation is about the answer
     requests weren't measured           undecided, if its condition or an event's counts them
 
 A run can go on after its end, until the requests of all windows have ended. Checkers see nothing
@@ -42,6 +42,8 @@ class ExpectationMonitor:
     """Called with every verdict at once."""
     _triggers: Sequence[Condition] = ()
     """The conditions of the scenario's events."""
+    _optional_events: Sequence[str] = ()
+    """The ids of the events with `may_fail`."""
     _waiting: list[ExpectationChecker] = field(default_factory=list)
     """The checkers that wait for requests after the end of the run."""
 
@@ -110,8 +112,10 @@ class ExpectationMonitor:
 
     @cached_property
     def _may_fail(self) -> list[str]:
-        """The events whose commands may be refused, because an expectation is about the answer."""
-        return [id for checker in self.checkers for id in _answers_read(checker.check)]
+        """The events whose commands may be refused: they say so, or an expectation is about the
+        answer."""
+        read = [id for checker in self.checkers for id in _answers_read(checker.check)]
+        return [*self._optional_events, *read]
 
     def _report(self, checker: ExpectationChecker) -> None:
         if checker.verdict is not None and not checker.reported:

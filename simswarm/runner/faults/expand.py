@@ -56,10 +56,13 @@ def expand(scenario: Scenario, seed: int) -> Scenario:
 
 
 def with_events(scenario: Scenario, events: Iterable[Event], name: str) -> Scenario:
-    """Return the scenario with events appended; their ids are `name-1`, `name-2`, …"""
+    """Return the scenario with events appended; their ids are `name-1`, `name-2`, …
+
+    The events get `may_fail`, because one random fault can take away the target of another.
+    """
     taken = [event.id for event in scenario.events]
     ids = (id for number in count(1) if (id := f"{name}-{number}") not in taken)
-    added = [event.model_copy(update={"id": next(ids)}) for event in events]
+    added = [event.model_copy(update={"id": next(ids), "may_fail": True}) for event in events]
     return scenario.model_copy(update={"events": (*scenario.events, *added)})
 
 

@@ -158,9 +158,8 @@ class RealTimeRunner(ScenarioRunner):
         """Follow the nodes of a swarm that is up already."""
         raise NotImplementedError
 
-    def _wait_for_gossip(self, on_wait: Callable[[], None] | None) -> None:
-        if self._traffic is not None:
-            self._traffic.wait_for_gossip()
+    def _wait_for_gossip(self, on_wait: Callable[[], None] | None) -> str | None:
+        return None if self._traffic is None else self._traffic.wait_for_gossip()
 
     def _wait_until_ready(self, progress: Progress | None) -> None:
         """Also let no fault of this machine from before the new t = 0 excuse a later failure."""

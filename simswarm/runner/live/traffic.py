@@ -162,14 +162,15 @@ class LiveTraffic(TrafficRunner):
 
     # ── before t = 0 ─────────────────────────────────────────────────────────────────────────
 
-    def wait_for_gossip(self) -> None:
-        """Let a new swarm run until each node has all others in its gossip group."""
+    def wait_for_gossip(self) -> str | None:
+        """Let a new swarm run until each node has all others in its gossip group. Return the
+        reason if that takes too long."""
         limit = self._live.now + GOSSIP_PATIENCE
         while not self._has_gossip_settled():
             if self._live.now >= limit:
-                self._notes.append("not all nodes knew each other by gossip when the run began")
-                return
+                return "not all nodes knew each other"
             self._live.run(self._live.now + POLL_INTERVAL)
+        return None
 
     def _has_gossip_settled(self) -> bool:
         nodes = self._view.nodes

@@ -16,6 +16,7 @@ import msgspec
 from simswarm.check.invariant import Invariant
 from simswarm.runner.expectations.checker import ExpectationResult, Verdict
 from simswarm.runner.outcome.checks import OutcomeChecks
+from simswarm.runner.premises import UnmetPremise
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.state.variables import update_word
@@ -38,13 +39,17 @@ def seconds(instant: Instant | None) -> float | None:
     return None if instant is None else instant / 1e9
 
 
-def overall(expectations: Sequence[ExpectationResult], invariants: Sequence[Invariant]) -> Verdict:
-    """Return the verdict of a run: one failure fails it, one undecided expectation leaves it
-    undecided."""
+def overall(
+    expectations: Sequence[ExpectationResult],
+    invariants: Sequence[Invariant],
+    unmet: Sequence[UnmetPremise],
+) -> Verdict:
+    """Return the verdict of a run: one failure fails it, one undecided expectation or unmet
+    premise leaves it undecided."""
     verdicts = [outcome.verdict for outcome in expectations]
     if "fail" in verdicts or any(invariant.violations for invariant in invariants):
         return "fail"
-    if "undecided" in verdicts or any(invariant.stopped for invariant in invariants):
+    if unmet or "undecided" in verdicts or any(invariant.stopped for invariant in invariants):
         return "undecided"
     return "pass"
 

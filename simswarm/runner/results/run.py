@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 from simswarm import __version__
 from simswarm.check.invariant import Invariant
 from simswarm.runner.expectations.checker import ExpectationResult, Verdict
+from simswarm.runner.premises import UnmetPremise
 from simswarm.runner.results.bundle import bundle_name, write_bundle
 from simswarm.runner.results.recorded_digest import RecordedDigest, compare_digest, digest_lines
 from simswarm.runner.results.result import ENGINE, Json
@@ -94,6 +95,8 @@ class Run:
     """The comparison with the scenario's `x-digest`, if it has one."""
     guesses: Sequence[Guess] = ()
     """The guesses that can bear on the verdict. The result lists all that the run has used."""
+    failed_events: frozenset[int] = frozenset()
+    """The indexes of the events that didn't take effect, whether or not that was intended."""
 
     def __repr__(self) -> str:
         held = sum(outcome.verdict == "pass" for outcome in self.expectations)
@@ -103,6 +106,7 @@ class Run:
         parts += [
             f"'{invariant.name}' violated" for invariant in self.invariants if invariant.violations
         ]
+        parts += map(str, self.unmet_premises)
         if self.misses_recorded_digest:
             parts.append("x-digest missed")
         return f"<Run {self.scenario.name}, seed {self.seed}: {', '.join(parts)}>"
@@ -129,8 +133,14 @@ class Run:
         return Trace(self.records)
 
     @property
+    def unmet_premises(self) -> list[UnmetPremise]:
+        """What the scenario describes and the run didn't do, such as an event whose command failed.
+        A run with an unmet premise doesn't pass."""
+        return [UnmetPremise(**premise) for premise in self.result.get("unmet_premises", ())]
+
+    @property
     def why_undecided(self) -> str:
-        """The reason why there is no verdict, if no expectation or invariant gives it."""
+        """The reason why there is no verdict, if no expectation, invariant or premise gives it."""
         return str(self.result.get("live", {}).get("undecided") or "")
 
     def guess_lines(self) -> list[str]:

@@ -359,18 +359,33 @@ class Session:
 
     def recorded_scenario(self) -> Scenario:
         """Return the session so far, with the variables that later events may need."""
-        recorded, variables = load_locked(self.recording()), self.runner.scenario.all_variables
+        recorded, variables = load_locked(self._write({})), self.runner.scenario.all_variables
         unused = variables.keys() - recorded.env.keys()
         return without_variables(recorded.model_copy(update={"env": variables}), unused)
 
     def recording(self) -> str:
-        """Return the session so far as a scenario file."""
+        """Return the session so far as a scenario file.
+
+        Events that have failed or are still to come get `may_fail`, so that the file can pass.
+        """
+        failures = self.runner.simulation.find_failed_events()
+        return self._write(
+            {
+                failure.number: failure.event.model_copy(update={"may_fail": True})
+                for failure in failures
+            }
+        )
+
+    def _write(self, replacements: Mapping[int, Event]) -> str:
         scenario = self.runner.scenario.model_copy(update={"events": (), "until": None})
         unused = scenario.origin.unused_variables.keys() - self._used_variables
         scenario = without_variables(scenario, unused)
         head = written(scenario, "A session of `simswarm serve`. `simswarm run` repeats it.")
         self._spool.seek(0)
-        events = self._spool.read()
+        events = "".join(
+            f"- {in_words(replacements[number])}\n" if number in replacements else line
+            for number, line in enumerate(self._spool)
+        )
         return f"{head}until: {format_duration(self.now)}\n{digest_lines(self.world.digest)}" + (
             f"events:\n{events}" if events else ""
         )

@@ -36,6 +36,18 @@ class Resolver:
             found.update(dict.fromkeys(self._resolve(target)))
         return tuple(found)
 
+    def find_unmatched(self, targets: Iterable[Target]) -> list[Target]:
+        """Return the targets that refer to no node, rack or switch. This draws no random number."""
+        return [target for target in targets if not self._matches(target)]
+
+    def _matches(self, target: Target) -> bool:
+        match target:
+            case Random(_, among):
+                return bool(self._resolve(among))
+            case Named(name) if self._view.topology.forwards(name):
+                return True
+        return bool(self._resolve(target))
+
     def _resolve(self, target: Target) -> Sequence[str]:
         view = self._view
         managers, leader = view.members, view.truth.leader

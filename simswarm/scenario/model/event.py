@@ -20,7 +20,7 @@ from simswarm.scenario.grammar.durations import (
 )
 from simswarm.scenario.grammar.forms import JsonSchema, ShorthandModel, invalid
 from simswarm.scenario.grammar.moments import After, AfterEvent, At, EventId
-from simswarm.scenario.grammar.quantities import Positive
+from simswarm.scenario.grammar.quantities import Flag, Positive
 from simswarm.scenario.model import actions
 from simswarm.scenario.model.origin import Located
 from simswarm.swarm.base.time import MILLISECOND
@@ -76,6 +76,9 @@ class Event(Located):
     """Fires once, when the condition turns from false to true."""
     undo_after: Annotated[Span | None, Field(alias="for")] = None
     """The time after which the event's effect is undone."""
+    may_fail: Flag | None = None
+    """The run can pass even if the event's command fails, its target matches nothing, or it never
+    fires. Otherwise such a run is undecided."""
 
     deploy: actions.Deploy | None = None
     update: actions.Update | None = None
@@ -180,4 +183,6 @@ class Event(Located):
         return None
 
 
-ACTIONS = tuple(name for name in Event.model_fields if name not in ("id", "undo_after", *TRIGGERS))
+ACTIONS = tuple(
+    name for name in Event.model_fields if name not in ("id", "undo_after", "may_fail", *TRIGGERS)
+)

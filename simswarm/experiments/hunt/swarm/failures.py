@@ -12,6 +12,7 @@ Not here: playing (`runner/runner.py`), verdicts of expectations (`runner/expect
 from __future__ import annotations
 
 import traceback
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Literal, NamedTuple
@@ -29,6 +30,10 @@ from simswarm.swarm.base.errors import ScenarioError, Unsupported
 FailureKind = Literal["bug", "invariant", "expectation"]
 QUIRK = "quirk: "
 """The prefix of the counters for quirks of Docker."""
+UNMET = "unmet: "
+"""The prefix of the counters for premises that a run didn't meet."""
+_FLOW_ERRORS = ("errors", "last_error", "failed_requests")
+"""The variables of a flow with which an expectation can require that its requests fail."""
 
 
 class Failure(NamedTuple):
@@ -80,7 +85,7 @@ class RunOutcome:
 
     def to_hunt_outcome(self) -> Outcome:
         """Convert to the type that hunts of managers alone use, too. Its counters are 1 for each
-        state that the run has reached, and for each quirk that it has met."""
+        state that the run has reached, each quirk that it has met, and each unmet premise."""
         outcome = Outcome(HELD, at=self.at, digest=self.digest, steps=self.events)
         if (failure := self.failure) is not None:
             outcome = replace(
@@ -91,11 +96,29 @@ class RunOutcome:
         ending = self.run.result.get("outcome", {})
         counters = dict.fromkeys(reached(self.run.trace), 1)
         counters |= {QUIRK + name: 1 for name in ending.get("quirks", ())}
-        if failure is None and self.verdict != "pass":
+        if failure is None:
+            unmet = {UNMET + reason: 1 for reason in _find_unmet_premises(self.run)}
+            counters |= unmet
             undecided = {one.kind for one in self.run.expectations if one.verdict == "undecided"}
-            is_known = undecided == {OUTCOME} and all(one.holds for one in self.run.invariants)
-            outcome = replace(outcome, verdict=NOT_RECOVERABLE if is_known else UNKNOWN)
+            has_stopped = any(invariant.stopped for invariant in self.run.invariants)
+            if unmet or has_stopped or undecided - {OUTCOME}:
+                outcome = replace(outcome, verdict=UNKNOWN)
+            elif undecided:
+                outcome = replace(outcome, verdict=NOT_RECOVERABLE)
         return replace(outcome, counters=counters)
+
+
+def _find_unmet_premises(run: Run) -> Iterator[str]:
+    """Yield the reasons why a run without a failure hasn't tested what its scenario describes."""
+    # A hunt's random faults can break any command.
+    yield from (str(premise) for premise in run.unmet_premises if premise.cause != "command")
+    # The check "requests succeed" skips servers that don't listen, so it can't notice this.
+    conditions = (getattr(expected.check, "condition", None) for expected in run.scenario.expect)
+    read = {path.parts[:3] for condition in conditions if condition for path in condition.paths}
+    for flow in run.result.get("traffic", ()):
+        is_meant_to_fail = any(("flows", flow["name"], key) in read for key in _FLOW_ERRORS)
+        if flow["requests"] == flow["failed"] + flow["under_way"] and not is_meant_to_fail:
+            yield f"no request of the flow '{flow['name']}' succeeded"
 
 
 def run_scenario(scenario: Scenario, seed: int | None = None, *, digest: bool = True) -> RunOutcome:

@@ -344,4 +344,5 @@ def draw_scenario(seed: int) -> Data:
     ]
     if dice.one_in(8):  # only now, because a locked manager doesn't come back from a crash
         data["events"].append({"at": format_duration(CALM), "docker": "swarm update --autolock"})
+    data["events"] = [{**event, "may_fail": True} for event in data["events"]]
     return data

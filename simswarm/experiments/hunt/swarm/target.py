@@ -20,7 +20,7 @@ from simswarm.experiments.hunt.raft.run import Outcome
 from simswarm.experiments.hunt.swarm.failures import Failure, RunOutcome, run_scenario
 from simswarm.experiments.hunt.swarm.moments import aimed_faults
 from simswarm.experiments.hunt.swarm.operating import WINDOW, draw_scenario
-from simswarm.experiments.hunt.swarm.simplifications import scenario_shrinker
+from simswarm.experiments.hunt.swarm.simplifications import is_drawn, scenario_shrinker
 from simswarm.experiments.hunt.swarm.states import ALL_STATES, FAULT_STATES
 from simswarm.experiments.hunt.target import Counterexample, NotReproducible, OnText
 from simswarm.problems import did_you_mean
@@ -202,9 +202,9 @@ def smallest(
     """Return the smallest scenario that fails in the same way as this one; after `seconds`, the
     smallest so far."""
 
-    def on_best(best: Scenario, _: RunOutcome, runs: int) -> None:
+    def on_best(best: Scenario, result: RunOutcome, runs: int) -> None:
         if on_text is not None:
-            on_text(written(best), runs)
+            on_text(written(_mark_failed_events(best, result)), runs)
 
     assert outcome.failure is not None, "only a failing run can be shrunk"
     shrinker = scenario_shrinker(scenario, outcome, on_best=on_best)
@@ -219,12 +219,26 @@ def smallest(
     )
 
 
+def _mark_failed_events(scenario: Scenario, outcome: RunOutcome) -> Scenario:
+    """Set `may_fail` on the events that failed in a run, and remove it from other random faults."""
+    if outcome.run is None:
+        return scenario
+    events = list(scenario.events)
+    for number, event in enumerate(events):
+        if number in outcome.run.failed_events:
+            events[number] = event.model_copy(update={"may_fail": True})
+        elif is_drawn(event):
+            events[number] = event.model_copy(update={"may_fail": None})
+    return scenario.model_copy(update={"events": tuple(events)})
+
+
 def caught(
     seed: int, scenario: Scenario, outcome: RunOutcome, drawn: int, failure: Failure | None = None
 ) -> Counterexample:
     """Convert a failed run of a whole swarm to a counterexample file."""
     failure = failure or outcome.failure
     assert failure is not None, "only what fails is caught"
+    scenario = _mark_failed_events(scenario, outcome)
     events = tuple(in_words(event) for event in scenario.events)
     return Counterexample(
         seed,
