@@ -103,7 +103,7 @@ $(VENV)/.test: $(VENV)/bin/python requirements-test.lock pyproject.toml
 	$(PIP) install --no-deps --no-build-isolation --editable .
 	touch $@ $(VENV)/.demo
 
-# Locks hold versions and hashes, valid on 3.11 to 3.13, and name no index.
+# Locks hold versions and hashes, valid on 3.11 to 3.14, and name no index.
 LOCK = $(BIN)/uv pip compile --universal --python-version 3.11 --generate-hashes \
 	--no-annotate --no-header --no-emit-index-url --quiet pyproject.toml
 lock: $(VENV)/bin/python

@@ -45,7 +45,7 @@ def __getattr__(name: str) -> Any:
         raise AttributeError(f"module 'simswarm.testing' has no attribute {name!r}")
     from importlib import import_module
 
-    from simswarm.swarm.base.extras import needed_by
+    from simswarm.extras import needed_by
 
     with needed_by("simswarm.testing"):
         return getattr(import_module(home), name)

@@ -38,7 +38,7 @@ from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
 
 ROOT = Path(__file__).resolve().parents[1]
-VERSIONS = ("3.11", "3.12", "3.13")
+VERSIONS = ("3.11", "3.12", "3.13", "3.14")
 IS_LONG = bool(os.environ.get("SIMSWARM_LONG"))
 FORKS = 20 if IS_LONG else 4
 """Moments at which each scenario is stopped."""

@@ -45,9 +45,9 @@ def doctor() -> None:
 
 
 def _report() -> dict[str, Any]:
+    from simswarm.extras import EXTRAS, install_command
     from simswarm.scenario.shipped import shipped_scenarios
     from simswarm.swarm.base.edition import ENGINE
-    from simswarm.swarm.base.extras import EXTRAS
 
     return {
         "simswarm": __version__,
@@ -58,7 +58,7 @@ def _report() -> dict[str, Any]:
         "scenarios shipped": len(shipped_scenarios()),
         "needed": {name: _version(name) for name in _NEEDED},
         "for some commands": {
-            package: _version(package, f"missing: pip install 'simswarm[{extra}]'")
+            package: _version(package, f"missing, extra [{extra}]: {install_command(extra)}")
             for package, extra in EXTRAS.items()
         },
         "docker engine": _docker(),

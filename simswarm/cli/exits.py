@@ -19,8 +19,8 @@ from typing import TYPE_CHECKING, Any, NoReturn, ParamSpec
 import typer
 
 from simswarm.cli.state import PIPELINE_FORMATS, discard_output, put_json, put_outcomes, state, warn
+from simswarm.extras import needed_by
 from simswarm.swarm.base.errors import PrivateFileWarning, describe_os_error
-from simswarm.swarm.base.extras import needed_by
 
 if TYPE_CHECKING:
     from simswarm.problems import Problem

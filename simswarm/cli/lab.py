@@ -102,8 +102,8 @@ def _fix_hash_seed() -> None:
 
 def _load_class(file: Path, name: str) -> Any:
     from simswarm.experiments.lab.tracebacks import describe_exception
+    from simswarm.extras import MissingExtra
     from simswarm.problems import did_you_mean
-    from simswarm.swarm.base.extras import MissingExtra
 
     if not file.is_file() or file.suffix != ".py":
         raise InvalidUsage(f"{file} is no Python file; write FILE.py:CLASS")

@@ -30,6 +30,7 @@ from simswarm.cli.exits import LIVE, VERDICTS, InvalidUsage, guarded
 from simswarm.cli.run import FILE, SET, duration_option, overrides, repeat_arguments
 from simswarm.cli.state import put, put_detail, put_json, put_text, say, state, warn
 from simswarm.cli.variables import ENV, ENV_FILE
+from simswarm.extras import MissingExtra, needed_by
 
 if TYPE_CHECKING:
     from simswarm.problems import Problem
@@ -133,7 +134,7 @@ def check(
 def _print_check(file: str, backend: dict[str, Any], problems: list[Problem], refused: int) -> None:
     from simswarm.runner.live.support import CAN_DO
 
-    put_text(f"backend   {backend['text']}")
+    put(f"backend   {backend['text']}")
     for lack in backend["lacks"]:
         put_text(f"{'lacks' if lack['fatal'] else 'note':<9} {lack['text']}")
     put_text(f"can do    {CAN_DO}")
@@ -153,7 +154,6 @@ def _backend(scenario: Scenario, options: LiveOptions) -> dict[str, Any]:
     """Check the machines that would run a scenario, and describe them."""
     from simswarm.runner.live.session import plan_hosts
     from simswarm.swarm.base.errors import Unavailable
-    from simswarm.swarm.base.extras import MissingExtra, needed_by
 
     found: dict[str, Any] = {"engine": options.engine, "reachable": True, "usable": True}
     found["lacks"] = []
@@ -178,7 +178,6 @@ def _backend(scenario: Scenario, options: LiveOptions) -> dict[str, Any]:
 def _image_lookup(options: LiveOptions) -> Callable[[str], bool] | None:
     """Return a function that tells whether hosts can get an image; None: nobody knows."""
     from simswarm.swarm.base.errors import Unavailable
-    from simswarm.swarm.base.extras import MissingExtra, needed_by
 
     if not options.has_hosts:
         return None
@@ -319,7 +318,8 @@ def env(
 ) -> None:
     """Point the docker client at a live swarm: eval "$(simswarm live env)"."""
     try:
-        import_module("simswarm.runner.live.api.server")  # Name a missing extra here, not in a log.
+        with needed_by("simswarm live env"):  # here, and not later in the server's log
+            import_module("simswarm.runner.live.api.server")
         from simswarm.runner.live.api.sockets import serve_api
 
         host = f"unix://{serve_api(_folder(name, dir), node, allow_privileges=allow_privileges)}"

@@ -14,6 +14,7 @@ import os
 import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -27,6 +28,7 @@ from simswarm.cli.run import FILE, SET, overrides, repeat_arguments
 from simswarm.cli.state import put, put_detail, put_result, put_text, say, state
 from simswarm.cli.sweep import JOBS, read_seeds
 from simswarm.cli.variables import ENV, ENV_FILE
+from simswarm.extras import needed_by
 from simswarm.swarm.base.errors import ScenarioError, SimswarmError, Unavailable
 from simswarm.swarm.base.words import plural
 from simswarm.userfiles import make_folder
@@ -169,6 +171,10 @@ def _check_columns(
     """
     from simswarm.experiments.validate.runs import REAL_COLUMNS
 
+    if any(column in wanted for column in REAL_COLUMNS):
+        # Report a missing extra once, and before anything is simulated.
+        with needed_by("simswarm validate"):
+            import_module("simswarm.worlds.live.hosts.start")
     accepted: dict[RealColumn, tuple[Scenario, LiveOptions]] = {}
     texts: dict[str, None] = {}
     for column in (one for one in REAL_COLUMNS if one in wanted):

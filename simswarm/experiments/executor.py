@@ -31,10 +31,10 @@ from types import ModuleType, TracebackType
 from typing import Any, TypeVar
 
 from simswarm import __version__
+from simswarm.extras import needed_by
 from simswarm.interpreter import safe_multiprocessing
 from simswarm.runner.results.result import ENGINE
 from simswarm.swarm.base.errors import FailedPrecondition
-from simswarm.swarm.base.extras import needed_by
 
 T = TypeVar("T")
 KINDS = ("local", "dask")

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import shlex
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
-from simswarm.swarm.base.extras import EXTRAS
+from simswarm.extras import EXTRAS, install_command
 
 SCENARIO = """\
 simswarm: 1
@@ -66,13 +67,26 @@ def test_simulated_runs_import_no_extra_and_no_numpy(line, tmp_path):
     assert done.returncode == 0, done.stderr
 
 
-@pytest.mark.slow
-def test_a_command_names_the_extra_it_misses(tmp_path):
-    (tmp_path / "web.yaml").write_text(SCENARIO)
-    line = "sweep web.yaml --executor dask --scheduler tcp://127.0.0.1:1"
-    done = simswarm(line, ("distributed",), tmp_path)
-    assert done.returncode == 2
-    assert " needs distributed: pip install 'simswarm[cluster]'" in done.stderr
+@pytest.mark.parametrize(
+    ("has_pip", "configuration", "installer"),
+    [
+        (True, "", [sys.executable, "-m", "pip", "install"]),
+        (False, "uv = 0.9.0", ["uv", "pip", "install", "--python", sys.executable]),
+        (False, "", ["pip", "--python", sys.executable, "install"]),
+    ],
+)
+def test_the_install_command_fits_the_environment(
+    has_pip, configuration, installer, tmp_path, monkeypatch
+):
+    (tmp_path / "pyvenv.cfg").write_text(f"home = /usr/bin\n{configuration}\n")
+    monkeypatch.setattr(sys, "prefix", str(tmp_path))
+    monkeypatch.setenv("PATH", "")
+    monkeypatch.setattr("simswarm.extras.find_spec", lambda name: object() if has_pip else None)
+    words = shlex.split(install_command("serve"))
+    assert words[: len(installer)] == installer
+    packages = {word.partition(">=")[0] for word in words[len(installer) :]}
+    assert {"docker[ssh]", "starlette", "uvicorn"} <= packages
+    assert not any(name.startswith(("simswarm", "pytest")) for name in packages)
 
 
 @pytest.mark.parametrize(
@@ -80,7 +94,7 @@ def test_a_command_names_the_extra_it_misses(tmp_path):
 )
 def test_a_module_names_the_extra_it_misses(code, tmp_path):
     done = python(code, ("hypothesis",), tmp_path)
-    assert "needs hypothesis: pip install 'simswarm[test]'" in done.stderr.splitlines()[-1]
+    assert "needs the extra [test], but hypothesis is not" in done.stderr.splitlines()[-1]
 
 
 LAB = """\

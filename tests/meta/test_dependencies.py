@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.swarm.base.extras import EXTRAS
+from simswarm.extras import EXTRAS
 
 ROOT = Path(__file__).resolve().parents[2]
 LOCK_LINE = re.compile(r"[\w.-]+==[\w.+!]+( ; [^@:]+)? \\|    --hash=sha256:[0-9a-f]{64}( \\)?")

@@ -1,12 +1,84 @@
-"""The wheel has the package and its scenarios, and neither tools nor doors."""
+"""The wheel contains the package and its scenarios, and every command works without extras."""
 
 from __future__ import annotations
 
+import shlex
+import shutil
+import subprocess
+import sys
+import sysconfig
+import venv
+from importlib import metadata
 from pathlib import Path
 
+import pytest
 from hatchling.builders.wheel import WheelBuilder
+from packaging.requirements import Requirement
+from typer.main import get_command
+
+from simswarm.cli import lab, live
+from simswarm.cli.app import COMMANDS
 
 ROOT = Path(__file__).resolve().parents[2]
+FILES = {
+    "stack.yml": "services: {web: {image: 'nginx:1'}}",
+    "new.yml": "services: {web: {image: 'nginx:2'}}",
+    "web.yaml": """\
+simswarm: 1
+cluster: {managers: 1, workers: 1}
+stack: stack.yml
+expect: [converged: {within: 30s}]
+""",
+    "silent.py": """\
+class Silent:
+    def __init__(self, setup): ...
+    def step(self, given, now): return []
+""",
+    "threads.py": "from simswarm import lab\nclass Member(lab.Process): ...\n",
+}
+EXIT_CODES = {
+    "doctor": 0,
+    "schema": 0,
+    "demo": 0,
+    "init stack.yml": 0,
+    "check web.yaml": 0,
+    "plan stack.yml new.yml": 0,
+    "audit web.yaml -j 1": 1,
+    "run web.yaml --set expect.0.converged.within=1s": 1,
+    "shrink last": 0,
+    "run web.yaml": 0,
+    "replay last --verify": 0,
+    "view last --save run.html": 0,
+    "trace last": 0,
+    "explain last task web.1": 0,
+    "diff last last": 0,
+    "export last --to tla": 0,
+    "compare last web.yaml --seeds 1..2 -j 1": 2,
+    "calibrate last": 2,
+    "sweep web.yaml --seeds 1..2 -j 2": 0,
+    "plot last": 0,
+    "sensitivity web.yaml --seeds 1..1 -j 1": 0,
+    "hunt --seeds 1 -j 1": 0,
+    "lab hunt silent.py:Silent --seeds 1": 1,
+    "lab grade silent.py:Silent --seeds 1 --trust --results grade.json": 1,
+    "validate web.yaml --columns simulated --seeds 1..2 -j 1": 3,
+    "live check web.yaml --engine none": 0,
+    "live watch": 6,
+    "live down": 6,
+}
+"""Command lines that need no extra, in an order in which `last` means the intended run."""
+MISSING_EXTRAS = {
+    "validate web.yaml": "live",
+    "live check web.yaml": "live",
+    "live run web.yaml": "live",
+    "live up": "live",
+    "live env": "serve",
+    "serve": "serve",
+    "init --from-swarm": "live",
+    "audit --from-swarm": "live",
+    "sweep web.yaml --executor dask --scheduler tcp://127.0.0.1:1": "cluster",
+    "lab hunt threads.py:Member": "lab",
+}
 
 
 def test_the_wheel_has_no_tools_and_no_doors():
@@ -15,3 +87,61 @@ def test_the_wheel_has_no_tools_and_no_doors():
     assert Path("simswarm/scenarios/teaching/01-leader-crash.yaml") in files
     assert {file.parts[0] for file in files} == {"simswarm"}
     assert [file for file in files if {"door.py", "doors", "benchmarks"} & {*file.parts}] == []
+
+
+def install_wheel(environment: Path) -> None:
+    """Build the wheel, and install it without extras in a new virtual environment."""
+    venv.create(environment, symlinks=True)
+    (wheel,) = WheelBuilder(str(ROOT)).build(directory=str(environment), versions=["standard"])
+    pip = [sys.executable, "-m", "pip", "--python", str(environment / "bin/python"), "--quiet"]
+    subprocess.run([*pip, "install", "--no-deps", "--no-index", wheel], check=True)
+    packages = Path(sysconfig.get_path("purelib", "venv", {"base": str(environment)}))
+    (installed,) = metadata.distributions(path=[str(packages)])
+    copy_dependencies(installed, packages)
+
+
+def copy_dependencies(distribution: metadata.Distribution, packages: Path) -> None:
+    """Copy mandatory dependencies from the test environment, so that nothing is downloaded."""
+    for requirement in map(Requirement, distribution.requires or []):
+        if requirement.marker is not None and not requirement.marker.evaluate({"extra": ""}):
+            continue
+        dependency = metadata.distribution(requirement.name)
+        for name in {file.parts[0] for file in dependency.files} - {"..", "__pycache__"}:
+            source = Path(dependency.locate_file(name))
+            copy = shutil.copytree if source.is_dir() else shutil.copy
+            if not (packages / name).exists():
+                copy(source, packages / name)
+        copy_dependencies(dependency, packages)
+
+
+def test_the_plain_install_is_tested_with_every_command():
+    commands = [*COMMANDS]
+    for name, group in (("lab", lab.app), ("live", live.app)):
+        commands += [f"{name} {command}" for command in get_command(group).commands]
+    for command in commands:
+        assert any(line.startswith(command) for line in EXIT_CODES | MISSING_EXTRAS), command
+
+
+@pytest.mark.slow
+def test_after_a_plain_install_every_command_works_or_names_its_extra(tmp_path, monkeypatch):
+    monkeypatch.delenv("PYTHONPATH", raising=False)
+    environment, project = tmp_path / "environment", tmp_path / "project"
+    install_wheel(environment)
+    project.mkdir()
+    for name, content in FILES.items():
+        (project / name).write_text(content)
+
+    def call(line: str) -> tuple[int, str]:
+        command = [environment / "bin/simswarm", *shlex.split(line)]
+        done = subprocess.run(command, cwd=project, capture_output=True, text=True, check=False)
+        output = done.stdout + done.stderr
+        for unwanted in ("Traceback", "No module named", "simswarm["):
+            assert unwanted not in output, line
+        return done.returncode, output
+
+    assert {line: call(line)[0] for line in EXIT_CODES} == EXIT_CODES
+    for line, extra in MISSING_EXTRAS.items():
+        code, output = call(line)
+        assert code in (2, 6), output
+        assert output.count(f"needs the extra [{extra}]") == 1, output
+        assert str(environment / "bin/python") in output

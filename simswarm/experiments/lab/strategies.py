@@ -9,7 +9,7 @@ from simswarm.experiments.hunt.raft.plan import Plan
 from simswarm.experiments.lab.assumptions import Assumes, Clients
 from simswarm.experiments.lab.hosting import MAX_ELECTION_TIMEOUT
 from simswarm.experiments.lab.planning import PlanOptions, fit, tailored
-from simswarm.swarm.base.extras import needed_by
+from simswarm.extras import needed_by
 
 with needed_by("simswarm.lab.plans"):
     from hypothesis import strategies as st

@@ -227,8 +227,8 @@ def docker_swarm(
 
 def _new_docker_swarm(test: pytest.Item, seed: int) -> DockerSwarm:
     from simswarm.experiments.testing.arguments import errors_at
+    from simswarm.extras import needed_by
     from simswarm.swarm.base.errors import SimswarmError
-    from simswarm.swarm.base.extras import needed_by
 
     if sys.platform == "win32":
         pytest.fail("the fixture docker_swarm needs Unix sockets: use WSL", pytrace=False)

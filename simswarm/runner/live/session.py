@@ -10,6 +10,7 @@ import signal
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
+from simswarm.extras import needed_by
 from simswarm.runner.bootstrap import joining_config, node_configs
 from simswarm.runner.live.containers import prepare_containers
 from simswarm.runner.live.docker_swarm.world import DockerWorld
@@ -21,7 +22,6 @@ from simswarm.runner.runner import Progress
 from simswarm.scenario.loading.references import names_of
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import FailedPrecondition
-from simswarm.swarm.base.extras import needed_by
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.live.hosts.plan import HostPlan, release_for, version_note

@@ -31,10 +31,10 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, NoReturn
 
+from simswarm.extras import needed_by
 from simswarm.swarm.base.effects import Effect, Field, Identity
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import RemoteProtocolError, SimswarmError, describe_os_error
-from simswarm.swarm.base.extras import needed_by
 from simswarm.swarm.base.time import Instant, Now
 from simswarm.swarm.manager.manager import Manager
 from simswarm.swarm.model.config import NodeConfig

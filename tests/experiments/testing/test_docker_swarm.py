@@ -64,7 +64,7 @@ def test_the_examples_pass_and_no_problem_is_swallowed(tmp_path):
 def test_the_plugin_loads_no_server_and_names_the_missing_extra(tmp_path):
     output = pytest_on(WITHOUT_EXTRA, tmp_path)
     assert "1 passed, 1 error" in output, output
-    assert "docker_swarm needs uvicorn: pip install 'simswarm[serve]'" in output
+    assert "docker_swarm needs the extra [serve], but uvicorn is not installed" in output
 
 
 def test_failed_steering_raises(docker_swarm):

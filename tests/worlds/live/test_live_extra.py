@@ -24,7 +24,7 @@ def no_docker_package(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
 def test_without_the_docker_package_live_says_how_to_get_it(words: list[str], capsys: Any) -> None:
     assert simswarm(["live", *words]) == 6
     captured = capsys.readouterr()
-    assert "pip install 'simswarm[live]'" in captured.err + captured.out
+    assert "needs the extra [live]" in captured.err + captured.out
     assert not Path(".simswarm").exists()
 
 

@@ -21,7 +21,7 @@ from typing import Any, NoReturn
 
 from simswarm.experiments.lab.hosting import NotSimulated
 from simswarm.experiments.lab.tracebacks import describe_callers
-from simswarm.swarm.base.extras import needed_by
+from simswarm.extras import needed_by
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 
 with needed_by("simswarm.lab.Process"):

@@ -27,7 +27,14 @@ from simswarm.worlds.live.hosts.plan import RELEASES
 REPOSITORY = "simswarm-host"
 HERE = Path(__file__).parent
 PACKAGE = HERE.parents[2]
-SOURCES = ("__init__.py", "interpreter.py", "userfiles.py", "swarm/**/*.py", "worlds/**/*.py")
+SOURCES = (
+    "__init__.py",
+    "extras.py",
+    "interpreter.py",
+    "userfiles.py",
+    "swarm/**/*.py",
+    "worlds/**/*.py",
+)
 """The parts of simswarm that run inside a host."""
 LIBRARIES = ("cryptography", "dnslib", "docker", "msgspec", "simpy")
 """A host gets the versions that the supervisor has."""

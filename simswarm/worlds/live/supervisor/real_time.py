@@ -20,9 +20,9 @@ from concurrent.futures import Future
 from statistics import median, median_low
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
+from simswarm.extras import needed_by
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.errors import SimswarmError, Unavailable, Unsupported, describe_os_error
-from simswarm.swarm.base.extras import needed_by
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.values import replace

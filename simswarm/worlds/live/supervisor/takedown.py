@@ -19,8 +19,8 @@ import subprocess
 import time
 from pathlib import Path
 
+from simswarm.extras import MissingExtra, needed_by
 from simswarm.swarm.base.errors import Unavailable
-from simswarm.swarm.base.extras import MissingExtra, needed_by
 from simswarm.swarm.base.values import Value
 from simswarm.worlds.live.hosts.plan import HostPlan, MachineRecord
 from simswarm.worlds.live.supervisor.processes import (
