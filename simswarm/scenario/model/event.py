@@ -21,6 +21,7 @@ from simswarm.scenario.grammar.durations import (
 from simswarm.scenario.grammar.forms import JsonSchema, ShorthandModel, invalid
 from simswarm.scenario.grammar.moments import After, AfterEvent, At, EventId
 from simswarm.scenario.grammar.quantities import Flag, Positive
+from simswarm.scenario.grammar.suggestions import explain_missing_choice
 from simswarm.scenario.model import actions
 from simswarm.scenario.model.origin import Located
 from simswarm.swarm.base.time import MILLISECOND
@@ -127,7 +128,8 @@ class Event(Located):
                 hint = "make them two events"
                 raise invalid("E110", f"one {thing} per event, found {listed}: {hint}")
             if not found:
-                raise invalid("E110", f"an event needs one {thing}", f"one of: {', '.join(keys)}")
+                valid = [field.alias or name for name, field in cls.model_fields.items()]
+                raise explain_missing_choice(f"an event needs one {thing}", keys, data, valid)
             if data[found[0]] is None:
                 raise invalid("E103", f"'{found[0]}' has no value", key=found[0])
         return data

@@ -15,7 +15,6 @@ from typing import ClassVar, Literal, Self, TypeAlias
 
 from pydantic import ConfigDict, model_validator
 
-from simswarm.problems import did_you_mean
 from simswarm.scenario.grammar.cel import Condition, ConditionField
 from simswarm.scenario.grammar.durations import Span
 from simswarm.scenario.grammar.forms import FrozenModel, JsonSchema, Many, ShorthandModel, invalid
@@ -29,6 +28,7 @@ from simswarm.scenario.grammar.moments import (
     write_window,
 )
 from simswarm.scenario.grammar.quantities import Count, CountOrShare, Share, Text
+from simswarm.scenario.grammar.suggestions import explain_missing_choice
 from simswarm.scenario.grammar.targets import Targets
 from simswarm.scenario.model.origin import Located
 from simswarm.swarm.base.time import Duration
@@ -295,9 +295,8 @@ class Expectation(Located):
             listed = " and ".join(found)
             raise invalid("E110", f"one kind per expectation, found {listed}: make them two")
         if not found:
-            suggestions = (did_you_mean(str(key), KINDS) for key in data)
-            hint = next(filter(None, suggestions), f"one of: {', '.join(KINDS)}")
-            raise invalid("E110", "an expectation needs one kind", hint)
+            message = "an expectation needs one kind"
+            raise explain_missing_choice(message, KINDS, data, cls.model_fields)
         kind = found[0]
         if data[kind] is None:
             raise invalid("E103", f"'{kind}' has no value", key=kind)

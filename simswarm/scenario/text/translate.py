@@ -19,6 +19,7 @@ from pydantic_core import ErrorDetails
 
 from simswarm.problems import Place, Problem, did_you_mean
 from simswarm.scenario.grammar.forms import describe
+from simswarm.scenario.grammar.suggestions import suggest_key
 from simswarm.swarm.base.time import format_duration
 from simswarm.yamltext import Document, Path
 
@@ -86,7 +87,7 @@ class Translator:
         parent = (*self._base, *loc[:-1])
         cut = self._document.is_flow(parent) and _is_value_fragment(name)
         known = known_keys(self._model, loc[:-1])
-        hint = COMMA_HINT if cut else did_you_mean(name, known)
+        hint = COMMA_HINT if cut else suggest_key(name, known)
         if not hint and 0 < len(known) <= MAX_LISTED_KEYS:
             hint = f"keys are {', '.join(known)}"
         place = self._place(loc, key=True)

@@ -1,0 +1,71 @@
+"""Suggests the key that a user meant by an unknown key of a scenario."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+
+from simswarm.problems import did_you_mean
+from simswarm.scenario.grammar.forms import invalid
+
+SYNONYMS = {
+    "for": ("duration", "lasts", "length", "during"),
+    "until": ("duration", "length", "end", "timeout"),
+    "within": ("timeout", "deadline", "in"),
+    "at": ("time", "start"),
+    "after": ("delay", "wait"),
+    "every": ("interval", "period", "repeat"),
+    "when": ("if", "condition"),
+    "id": ("name",),
+    "target": ("node", "nodes", "host"),
+    "may_fail": ("allow_failure", "ignore_errors", "continue_on_error", "optional"),
+    "crash": ("kill", "stop", "fail", "down", "shutdown", "poweroff", "terminate", "reboot"),
+    "restart": ("start", "recover", "boot", "revive", "up"),
+    "pause": ("freeze", "suspend", "hang"),
+    "resume": ("unpause", "unfreeze"),
+    "partition": ("isolate", "split", "disconnect", "netsplit", "cut"),
+    "heal": ("reconnect", "repair", "restore"),
+    "link": ("latency", "delay", "loss", "network"),
+    "update": ("upgrade", "rollout", "release"),
+    "docker": ("run", "command", "cmd", "exec"),
+    "events": ("faults", "steps", "timeline"),
+    "expect": ("assert", "assertions", "checks"),
+    "min": ("at_least", "minimum"),
+    "at_least": ("min", "minimum"),
+    "at_most": ("max", "maximum"),
+}
+"""For each key, the words that other tools use instead. Their spelling would suggest an unrelated
+key: the closest to `duration` is `drain`."""
+
+
+def suggest_key(unknown: str, valid: Collection[str]) -> str:
+    """Return a hint with the valid key of the same meaning or similar spelling; empty if none."""
+    for key, synonyms in SYNONYMS.items():
+        if key in valid and unknown.lower() in synonyms:
+            return f"did you mean '{key}'?"
+    return did_you_mean(unknown, valid)
+
+
+def explain_missing_choice(
+    message: str, choices: Collection[str], given: Iterable[object], valid: Collection[str]
+) -> Exception:
+    """Return the error for a mapping that lacks a required key, blaming an unknown key if any.
+
+    Args:
+        message: The requirement, such as `an event needs one action`.
+        choices: The keys of which the mapping must have one.
+        given: The keys that the mapping has.
+        valid: All keys that the mapping may have.
+    """
+    unknown = [key for key in map(str, given) if key not in valid and not key.startswith("x-")]
+    listed = f"one of: {', '.join(choices)}"
+    if not unknown:
+        return invalid("E110", message, listed)
+
+    def resembles_a_choice(key: str) -> bool:
+        hint = suggest_key(key, choices)
+        return bool(hint) and hint == suggest_key(key, valid)
+
+    # Of `duration` and `kill`, blame `kill`, although `duration` is spelt like `drain`.
+    blamed = next(filter(resembles_a_choice, unknown), unknown[-1])
+    hint = suggest_key(blamed, choices) or listed
+    return invalid("E110", f"unknown key '{blamed}': {message}", hint, key=blamed)
