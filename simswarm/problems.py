@@ -14,7 +14,8 @@ from __future__ import annotations
 
 import difflib
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import NamedTuple
 
 from simswarm.swarm.base.errors import ScenarioError
@@ -42,6 +43,7 @@ class Problem(NamedTuple):
     message: str
     file: str
     line: int
+    """0 for an argument of a Python call; `file` then names the call."""
     column: int
     hint: str = ""
     length: int = 1
@@ -65,11 +67,14 @@ class Problem(NamedTuple):
 
     def headline(self) -> str:
         """`file:line:column: error[E101]: message`, as editors read it."""
-        where = f"{self.file}:{self.line}:{self.column}"
+        where = f"{self.file}:{self.line}:{self.column}" if self.line else self.file
         return f"{where}: {self.severity}[{self.code}]: {self.message}"
 
     def text(self) -> str:
         """Return the whole report: headline, excerpt, caret and hint."""
+        if not self.line:
+            headline = f"{self.headline()}; {self.hint}" if self.hint else self.headline()
+            return "\n".join([headline, *(f"    in {text}" for _, text in self.excerpt)])
         lines = [self.headline()]
         first = max(0, self.column - CONTEXT) if self.column > WIDEST - CONTEXT else 0
         lines += [f"{number:5d} | {_part(text, first)}" for number, text in self.excerpt]
@@ -100,6 +105,26 @@ class InvalidYaml(ScenarioErrors):
     def __init__(self, problem: Problem, line: int = 0) -> None:
         super().__init__([problem])
         self.docker_message = f"yaml: {f'line {line}: ' if line else ''}{problem.message}"
+
+
+@contextmanager
+def errors_at(call: str) -> Iterator[None]:
+    """Attribute errors in settings to a Python call instead of the option `--set`.
+
+    Errors in files keep their positions. Of nested blocks, the outermost names the call.
+
+    Raises:
+        ScenarioErrors: the block raised it.
+    """
+
+    def attribute(problem: Problem) -> Problem:
+        is_setting = problem.file.startswith("--set") or not problem.line
+        return problem._replace(file=call, line=0, column=0) if is_setting else problem
+
+    try:
+        yield
+    except ScenarioErrors as errors:
+        raise ScenarioErrors(map(attribute, errors.problems)) from None
 
 
 def sorted_problems(problems: Iterable[Problem]) -> list[Problem]:

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from simswarm.experiments.hunt.planting import bug_of
+from simswarm.problems import errors_at
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
@@ -75,7 +76,8 @@ def scenario_of(source: str | Path | Scenario, set: Mapping[str, Any] | None) ->
             raise ScenarioError("this scenario is loaded already: give `set` to load_scenario")
         return source
     found = find_scenario(str(source)) if _is_file(source) else source
-    return load_scenario(found, set, runnable=True)
+    with errors_at("the argument 'set'"):
+        return load_scenario(found, set, runnable=True)
 
 
 def _is_file(source: str | Path | Scenario) -> bool:

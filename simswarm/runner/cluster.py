@@ -25,7 +25,7 @@ from pydantic import ValidationError
 
 from simswarm.check.invariant import Violation
 from simswarm.docker.client import Done, Followable, parse
-from simswarm.problems import did_you_mean
+from simswarm.problems import did_you_mean, errors_at
 from simswarm.report.figure import Drawing
 from simswarm.report.viewer import Page, Recording, swarm_page
 from simswarm.report.viewer.tables import swarm_table
@@ -115,6 +115,8 @@ class Cluster:
         """
         cluster_settings = {"managers": managers, "workers": workers, "network": network, **cluster}
         settings: dict[str, Any] = {"cluster": cluster_settings}
+        # Set each argument by itself too, so that an error quotes only the wrong argument.
+        settings |= {f"cluster.{name}": value for name, value in cluster_settings.items()}
         if stack is not None:
             settings["stack"] = stack
         if env is not None:
@@ -123,7 +125,8 @@ class Cluster:
             settings["images"] = images
         if begin is not None:
             settings["begin"] = begin
-        scenario = load_scenario("simswarm: 1\nname: cluster\n", settings, runnable=True)
+        with errors_at("Cluster()"):
+            scenario = load_scenario("simswarm: 1\nname: cluster\n", settings, runnable=True)
         _warn_of_misspelt_images(scenario)
         self._runner = ScenarioRunner(scenario, seed=seed, shares_objects=self._shares_objects)
         self._runner.form()

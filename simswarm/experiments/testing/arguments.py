@@ -1,16 +1,14 @@
-"""Turns a test's arguments into settings of a scenario, and reports their errors at the test."""
+"""Turns a test's arguments into settings of a scenario, and checks their names."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
-from simswarm.problems import Problem, ScenarioErrors, did_you_mean
+from simswarm.problems import did_you_mean
 from simswarm.scenario.model.cluster import Cluster
 from simswarm.swarm.base.errors import ScenarioError
-from simswarm.swarm.base.printable import printable
 
 _OF_SCENARIO = ("seed", "stack", "env", "images", "begin")
 """Settings at the top of a scenario; the others belong to its `cluster`."""
@@ -46,25 +44,3 @@ def check_marker_keys(keys: Iterable[str], place: str) -> None:
         if key not in known:
             hint = did_you_mean(key, known) or f"there are {', '.join(known)}"
             raise ScenarioError(f"{place}: error[E101]: unknown key '{key}'; {hint}")
-
-
-@contextmanager
-def errors_at(place: str) -> Iterator[None]:
-    """Report errors in settings at this place. Errors in stack files keep their own.
-
-    Raises:
-        ScenarioError: instead of `ScenarioErrors`, whose places would name the flag `--set`.
-    """
-    try:
-        yield
-    except ScenarioErrors as errors:
-        lines = [_described(problem, place) for problem in errors.problems]
-        raise ScenarioError(printable("\n".join(lines))) from None
-
-
-def _described(problem: Problem, place: str) -> str:
-    if not problem.file.startswith("--set"):
-        return problem.text()
-    hint = f"; {problem.hint}" if problem.hint else ""
-    settings = "".join(f"\n    in {text}" for _, text in problem.excerpt)
-    return f"{place}: {problem.severity}[{problem.code}]: {problem.message}{hint}{settings}"

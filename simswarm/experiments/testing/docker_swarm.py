@@ -25,6 +25,7 @@ from pathlib import Path
 from typing import Any, Self
 
 from simswarm.experiments.testing.arguments import as_overrides
+from simswarm.problems import errors_at
 from simswarm.runner.serve.api_faults import Kind, ToolRequest
 from simswarm.runner.serve.server import Addresses, Server, node_socket, steering_socket
 from simswarm.runner.serve.session import Session, load_served, parse_speed
@@ -63,7 +64,10 @@ class DockerSwarm:
             factor = parse_speed(str(speed))
         except ValueError as error:
             raise ScenarioError(f"speed: {error}") from None
-        loaded = load_served(None if scenario is None else str(scenario), as_overrides(settings))
+        with errors_at("DockerSwarm()"):
+            loaded = load_served(
+                None if scenario is None else str(scenario), as_overrides(settings)
+            )
         self.requests: list[ToolRequest] = []
         """All requests to the Engine API so far, without steering. The test may clear the list."""
         self._bugs: list[str] = []

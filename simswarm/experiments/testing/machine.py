@@ -32,10 +32,10 @@ from typing import Any, ClassVar
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from simswarm.experiments.testing.arguments import errors_at
 from simswarm.experiments.testing.failures import CheckFailed, save_if_test_fails
 from simswarm.experiments.testing.recorded import RecordedCluster
 from simswarm.experiments.testing.workload import IMAGES, restoring_command
+from simswarm.problems import errors_at
 from simswarm.runner.cluster import NotConverged
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import MILLISECOND, format_duration

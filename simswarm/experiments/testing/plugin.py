@@ -189,7 +189,7 @@ def swarm(
     new_swarm: Callable[..., RecordedCluster],
 ) -> RecordedCluster:
     """A running swarm that the test controls, configured by the marker `simswarm`."""
-    from simswarm.experiments.testing.arguments import errors_at
+    from simswarm.problems import errors_at
     from simswarm.swarm.base.errors import ScenarioError
 
     try:
@@ -226,8 +226,8 @@ def docker_swarm(
 
 
 def _new_docker_swarm(test: pytest.Item, seed: int) -> DockerSwarm:
-    from simswarm.experiments.testing.arguments import errors_at
     from simswarm.extras import needed_by
+    from simswarm.problems import errors_at
     from simswarm.swarm.base.errors import SimswarmError
 
     if sys.platform == "win32":

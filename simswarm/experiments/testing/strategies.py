@@ -25,7 +25,7 @@ from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 
 from simswarm.experiments.api import run
-from simswarm.experiments.testing.arguments import errors_at, stack_setting
+from simswarm.experiments.testing.arguments import stack_setting
 from simswarm.experiments.testing.bound import longest_life, settling_bound
 from simswarm.experiments.testing.drawn_faults import (
     END,
@@ -44,6 +44,7 @@ from simswarm.experiments.testing.workload import (
     operation,
     without_endless_updates,
 )
+from simswarm.problems import errors_at
 from simswarm.runner.faults.dice import Dice
 from simswarm.runner.faults.forms import EventData, drain_node, force_update, rescale
 from simswarm.runner.results.run import Run
