@@ -75,6 +75,8 @@ class Simulation:
         self.monitor = Monitor(self._uptime, self._on_violation)
         view = self.view = ClusterView(world, scenario.cluster.manager_names, self.monitor)
         view.versions = client_choice(scenario.cluster)
+        if scenario.begin is None:
+            view.starting_services = [service.name for service in scenario.services]
         view.applications = self.inferred.applications
         view.flows = dict(zip(flow_names(scenario.traffic), self.inferred.flows, strict=True))
         self.monitor.stream.on_first(self.on_committed)

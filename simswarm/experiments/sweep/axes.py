@@ -64,8 +64,10 @@ def _availability(check: expect.Availability) -> Axis:
         return Axis("failed requests", check.failed_requests)
     if check.broken_connections is not None:
         return Axis("broken connections", check.broken_connections)
+    if isinstance(check.min, Portion):
+        return Axis("lowest share of running tasks in %", check.min.millionths / 1e4)
     if check.min is not None:
-        return Axis("lowest share of running tasks in %", check.min / 1e4)
+        return Axis("lowest number of running tasks", check.min)
     return Axis("longest downtime in seconds", _seconds(check.max_downtime))
 
 

@@ -185,7 +185,7 @@ def _availability(check: model.Availability, scenario: Scenario, seconds: float)
         return Measure("%", request_tolerance(100 / seconds if seconds else 0.0))
     if check.failed_requests is not None:
         return Measure("requests", request_tolerance(min(rates, default=0.0)))
-    if check.broken_connections is not None:
+    if check.broken_connections is not None or isinstance(check.min, int):
         return Measure("", EXACT)
     return Measure("s", WORK) if check.min is None else Measure("%", EXACT)
 

@@ -1,6 +1,6 @@
 """The expectation `availability`: a service has containers that answer, and its requests succeed.
 
-    min                   healthy containers / desired tasks
+    min                   healthy containers: their number, or their share of the desired tasks
     max_downtime          no container is healthy and listens; or all requests of a flow fail; or,
                           where no flow tells, a quorum or a service that it calls is down
     the other limits      the requests that were sent in the window
@@ -71,6 +71,7 @@ class Available(AlwaysChecker):
         super().__init__(view, resolver, expectation, name)
         self._watched = list(self._watch_flows())
         self._lowest = WHOLE
+        """The fewest healthy tasks so far, in the unit of `min`: tasks or millionths."""
         self._lowest_at: Instant = 0
         self._own = Downtime()
         """By the service's containers."""
@@ -119,7 +120,7 @@ class Available(AlwaysChecker):
         self.has_evaluated = True
         view, check = self.view, self.check
         if check.min is not None:
-            self._measure_share(now)
+            self._measure_healthy(now)
         if check.service is not None and check.max_downtime is not None:
             is_down = not view.truth.answering[check.service]
             is_deaf = is_down and view.truth.healthy.get(check.service)
@@ -130,14 +131,15 @@ class Available(AlwaysChecker):
             self._inferred.observe(now, is_down=is_down or bool(cause), cause=cause)
         self._read_requests()
 
-    def _measure_share(self, now: Instant) -> None:
+    def _measure_healthy(self, now: Instant) -> None:
         name = self.check.service or self.view.flows[self.check.flow or ""].service or ""
         service = self.view.committed.services_by_name.get(name)
         desired = 0 if service is None else service.desired
         healthy = self.view.truth.healthy.get(name, 0)
         share = healthy * WHOLE // desired if desired else WHOLE
-        if share < self._lowest:
-            self._lowest, self._lowest_at = share, now
+        value = share if isinstance(self.check.min, Portion) else healthy
+        if value < self._lowest:
+            self._lowest, self._lowest_at = value, now
 
     def _read_requests(self) -> None:
         for one in self._watched:
@@ -292,8 +294,11 @@ class Available(AlwaysChecker):
         check, flows, period = self.check, self._flows, self._period
         if check.max_downtime is not None:
             yield self._longest_downtime(check.max_downtime, flows)
-        if check.min is not None:
-            yield self._lowest_share(check.min)
+        match check.min:
+            case int(count):
+                yield self._lowest_count(count)
+            case Portion(millionths):
+                yield self._lowest_share(millionths)
         if check.broken_connections is not None:
             limit = check.broken_connections
             yield self._most("broken connection", lambda log: log.broken(period), limit, flows)
@@ -318,6 +323,12 @@ class Available(AlwaysChecker):
         limits = f"at most {format_limit(limit)}, margin {seconds(margin)}"
         words = f"down for {seconds(longest)}{cause} ({limits})"
         return Reading(margin < 0, longest / 1e9, margin / 1e9, words)
+
+    def _lowest_count(self, least: int) -> Reading:
+        margin = self._lowest - least
+        found = f"{plural(self._lowest, 'healthy task')} at {seconds(self._lowest_at)}"
+        words = f"{found} (at least {least}, margin {margin})"
+        return Reading(margin < 0, float(self._lowest), float(margin), words)
 
     def _lowest_share(self, least: int) -> Reading:
         margin = self._lowest - least

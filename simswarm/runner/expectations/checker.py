@@ -23,7 +23,7 @@ from typing import Any, Literal, TypeAlias
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.moments import Moment, Window
-from simswarm.scenario.model.expect import Expectation
+from simswarm.scenario.model.expect import Always, Availability, Expectation, Running
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.base.words import plural
@@ -34,6 +34,7 @@ Measured: TypeAlias = float | int | str | bool | None
 
 AFFECTED_BY_PAST_FAULTS = ("availability", "placement", "raft", "spread")
 """Expectations that an earlier fault of the host can still affect after it has ended."""
+FIRST_DEPLOY_HINT = "the first deploy had not finished: add `begin: converged` to leave it out"
 SEEN_BY = {
     "availability": "engines",
     "converged": "both",
@@ -288,6 +289,7 @@ class AlwaysChecker(ExpectationChecker):
 
     has_evaluated = False
     """True once a value was evaluated in the window."""
+    _failed_in_first_deploy = False
 
     def evaluate(self, now: Instant) -> None:
         """Evaluate the expectation at a time within the window."""
@@ -324,6 +326,8 @@ class AlwaysChecker(ExpectationChecker):
             self.evaluate(now)
             if self.verdict is None and self.is_broken():
                 self.decide("fail", now, "")
+            if self.verdict == "fail" and self.at == now and self._is_first_deploy(now):
+                self._failed_in_first_deploy = True
         elif self.has_evaluated and self._is_over(now):
             self.close(now)
 
@@ -346,6 +350,23 @@ class AlwaysChecker(ExpectationChecker):
         self.describe()
         if why_partial not in self.message:
             self.message = f"{why_partial}; partial result: {self.message}"
+        if self._failed_in_first_deploy:
+            self.message += f"; {FIRST_DEPLOY_HINT}"
+
+    def _is_first_deploy(self, now: Instant) -> bool:
+        """Return True if the window began with the run, and its service is still starting."""
+        starting = self.view.starting_services
+        if not starting or self.span[0] != 0:
+            return False
+        match self.check:
+            case Availability(service=service, flow=flow):
+                return (service or self.view.flows[flow or ""].service) in starting
+            # These fail at the very first instant if they need running tasks.
+            case Running():
+                return now == 0
+            case Always(condition=condition):
+                return now == 0 and any(path.parts[0] == "services" for path in condition.paths)
+        return False
 
     def _why_partial(self, now: Instant) -> str:
         """Return the reason why a part of the window wasn't measured, or an empty string."""

@@ -49,6 +49,8 @@ class ExpectationMonitor:
 
     def observe(self, now: Instant) -> None:
         """Let all checkers evaluate the cluster's state."""
+        if self._view.starting_services:
+            self._view.update_starting_services()
         for checker in self.checkers if self._view.event_times.end is None else ():
             checker.observe(now)
             self._report(checker)

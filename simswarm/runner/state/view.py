@@ -47,6 +47,8 @@ class ClusterView:
         """By service, completed by inference."""
         self.flows: Mapping[str, Flow] = {}
         """The flows of `traffic` by name, completed by inference."""
+        self.starting_services: list[str] = []
+        """The services of the first deploy whose tasks have never all accepted connections."""
         self.requests = Requests()
         """The requests of `traffic`."""
         self.host_fault = ""
@@ -94,6 +96,13 @@ class ClusterView:
         ids = dict.fromkeys((*ingress, *self.truth.network_copies.get(name, ())))
         found = (known.networks.get(id) or known.removed_networks.get(id) for id in ids)
         return [network for network in found if network is not None]
+
+    def update_starting_services(self) -> None:
+        """Remove from `starting_services` the services that have finished starting."""
+        for name in tuple(self.starting_services):
+            service = self.committed.services_by_name.get(name)
+            if service is not None and self.truth.answering[name] >= max(service.desired, 1):
+                self.starting_services.remove(name)
 
     def is_server(self, image: str) -> bool:
         """True if the containers of a simulated image ever accept connections."""

@@ -27,7 +27,7 @@ from simswarm.scenario.grammar.moments import (
     write_moment,
     write_window,
 )
-from simswarm.scenario.grammar.quantities import Count, CountOrShare, Share, Text
+from simswarm.scenario.grammar.quantities import Count, CountOrShare, Text
 from simswarm.scenario.grammar.suggestions import explain_missing_choice
 from simswarm.scenario.grammar.targets import Targets
 from simswarm.scenario.model.origin import Located
@@ -95,8 +95,8 @@ class Availability(ShorthandModel):
     """May be left out with `flow`; then only that flow's requests count as downtime."""
     flow: Text | None = None
     """The name of one flow of `traffic`; default: each flow to the service, by itself."""
-    min: Share | None = None
-    """Least share of the desired tasks that run and are healthy."""
+    min: CountOrShare | None = None
+    """Fewest tasks that must run and be healthy: a number, or a share of the desired tasks."""
     max_downtime: Span | None = None
     """Longest time without a healthy, listening container, or in which a flow's requests all
     fail."""
