@@ -12,6 +12,7 @@ Invariants:
         link, and `appending` refuses it.
     I4. A link to a folder is followed only if the user named it. Folders whose names simswarm
         chose must be real: `.simswarm`, all below it, and those of `make_subfolder`.
+    I5. Inside `protecting_inputs`, a file that was read is never replaced, extended or removed.
 """
 
 from __future__ import annotations
@@ -20,10 +21,13 @@ import errno
 import gzip
 import os
 import stat
-from collections.abc import Iterator
+import warnings
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
+from contextvars import ContextVar
+from itertools import permutations
 from pathlib import Path
-from typing import IO, BinaryIO
+from typing import IO, BinaryIO, Self
 
 LONGEST_LINE = 16_000_000
 MOST_UNPACKED = 300_000_000
@@ -41,6 +45,8 @@ _OWN_FOLDER = ".simswarm"
 _DEVICE_FOLDERS = (Path("/dev"), Path("/dev/fd"), Path("/proc/self/fd"))
 _LINK = "a link, and simswarm writes through no link here: remove it, or name another folder"
 SPECIAL = "not a regular file (a pipe or a device: save its content to a file first)"
+_INPUTS: ContextVar[set[Path] | None] = ContextVar("inputs", default=None)
+"""The files that the current command has read; None outside of `protecting_inputs`."""
 
 
 def open_file(path: Path) -> BinaryIO:
@@ -56,6 +62,7 @@ def open_file(path: Path) -> BinaryIO:
             raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR), str(path))
         if not stat.S_ISREG(found.st_mode) or _is_generated(descriptor, found.st_size):
             raise OSError(errno.EINVAL, SPECIAL, str(path))
+        note_inputs(path)
         return open(descriptor, "rb")
     except OSError:
         os.close(descriptor)
@@ -128,6 +135,118 @@ def unpacked_lines(packed: IO[bytes]) -> Iterator[bytes]:
         raise OSError(errno.EFBIG, f"too large: it unpacks to more than {max_bytes:,} bytes")
 
 
+# ── protecting inputs ────────────────────────────────────────────────────────────────────────
+
+
+@contextmanager
+def protecting_inputs() -> Iterator[None]:
+    """Record every file that is read in this block, and refuse to write to those files.
+
+    A nested block has its own record.
+    """
+    token = _INPUTS.set(set())
+    try:
+        yield
+    finally:
+        _INPUTS.reset(token)
+
+
+def note_inputs(*paths: Path | None) -> None:
+    """Protect files that `open_file` doesn't see, such as imported modules. Ignore None."""
+    if (inputs := _INPUTS.get()) is not None:
+        # Not inode numbers: an editor may replace a file while the command runs.
+        inputs.update(path.absolute() for path in paths if path is not None)
+
+
+def is_input(path: Path) -> bool:
+    """Return True if `protecting_inputs` has recorded this file."""
+    return any(_is_same_file(path, source) for source in _INPUTS.get() or ())
+
+
+def refuse_inputs(*outputs: Path, inputs: Iterable[Path] = ()) -> None:
+    """Check that no output is an input file, under any spelling or through any link.
+
+    Args:
+        outputs: The files to be written.
+        inputs: Input files in addition to those that `protecting_inputs` has recorded.
+
+    Raises:
+        OSError: an output is an input file.
+    """
+    sources = sorted({*inputs, *(_INPUTS.get() or ())})
+    for output in outputs:
+        for source in sources:
+            if _is_same_file(output, source):
+                reason = f"refusing to overwrite the input file {source}; choose another output"
+                raise OSError(errno.EINVAL, reason, str(output))
+
+
+def check_outputs(files: Mapping[str, Path | None], folder: Path | None = None) -> None:
+    """Check that a command's outputs collide neither with its inputs nor with each other.
+
+    Call this after reading the inputs and before the long work.
+
+    Args:
+        files: The output files by option; None if the option isn't given.
+        folder: A directory that the command writes further files to.
+
+    Raises:
+        OSError: two of these paths collide.
+    """
+    given = {option: path for option, path in files.items() if path is not None}
+    refuse_inputs(*given.values(), *([folder] if folder else []))
+    outputs = {**given, "the output directory": folder} if folder else given
+    for (option, path), (other_option, other) in permutations(outputs.items(), 2):
+        collides = _is_same_file(path, other) or real_path(other).is_relative_to(real_path(path))
+        if option in given and collides and not _is_stream(path):
+            reason = f"both {option} and {other_option} need this path; choose different paths"
+            raise OSError(errno.EINVAL, reason, str(path))
+
+
+def real_path(path: Path) -> Path:
+    """Resolve all links. Unlike `Path.resolve` before Python 3.13, don't raise for a loop."""
+    return Path(os.path.realpath(path))
+
+
+def _is_same_file(first: Path, second: Path) -> bool:
+    try:
+        # `new/../file` exists only once `new` has been created, so resolve the paths first.
+        return real_path(first).samefile(real_path(second))
+    except OSError:
+        return False
+
+
+# ── by-products ──────────────────────────────────────────────────────────────────────────────
+
+
+class NotSavedWarning(UserWarning):
+    """A file couldn't be saved. The result is still valid."""
+
+
+class ByProduct:
+    """A `with` block that saves files which the result doesn't depend on.
+
+    A storage error, such as a read-only or full disk, ends the block with a `NotSavedWarning`.
+    This module's refusals of links, devices and input files remain errors.
+    """
+
+    def __init__(self, description: str) -> None:
+        self._description = description
+        self.is_saved = False
+        """True once the block has ended without an error."""
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> bool:
+        self.is_saved = error is None
+        if not isinstance(error, OSError) or error.errno in (errno.ELOOP, errno.EINVAL):
+            return False
+        reason = ": ".join(str(part) for part in (error.filename, error.strerror or error) if part)
+        warnings.warn(f"not saved: {self._description} ({reason})", NotSavedWarning, stacklevel=1)
+        return True
+
+
 # ── writing ──────────────────────────────────────────────────────────────────────────────────
 
 
@@ -180,8 +299,10 @@ def check_writable(path: Path) -> None:
     """Create a file's folder, and fail now if `replacing` would refuse the file later.
 
     Raises:
-        OSError: its folder is a link (I4), it is a folder or a device, or it is write-protected.
+        OSError: its folder is a link (I4), it is an input (I5), a folder or a device, or it is
+            write-protected.
     """
+    refuse_inputs(path)
     make_folder(path.parent)
     if _is_stream(path):
         return
@@ -203,6 +324,7 @@ def appending(path: Path, *, private: bool = False) -> BinaryIO:
         OSError: it can't be opened, is no regular file, or it or its folder is a link.
     """
     _refuse_linked_folders(path.parent)
+    refuse_inputs(path)
     _refuse_link(path)  # for the message, and for Windows, which has no O_NOFOLLOW
     flags = os.O_RDWR | os.O_CREAT | os.O_APPEND | _NO_FOLLOW | _OPENING
     descriptor = os.open(path, flags, 0o600 if private else 0o666)
@@ -221,6 +343,7 @@ def remove_file(path: Path) -> None:
         OSError: it can't be removed, or its folder is a link (I4).
     """
     _refuse_linked_folders(path.parent)
+    refuse_inputs(path)
     path.unlink(missing_ok=True)
 
 

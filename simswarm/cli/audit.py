@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Literal, get_args
+from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
@@ -19,6 +20,7 @@ from simswarm.cli.exits import (
     guarded,
     sigterm_interrupts,
 )
+from simswarm.cli.outputs import identify_file, save_with_fallback
 from simswarm.cli.progress import activity, counted_runs
 from simswarm.cli.show import warn_of_files
 from simswarm.cli.state import (
@@ -32,11 +34,20 @@ from simswarm.cli.state import (
     state,
 )
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
-from simswarm.cli.variables import ENV, ENV_FILE, variable_settings
+from simswarm.cli.variables import ENV, ENV_FILE, variable_settings, without_secrets
 from simswarm.swarm.base.words import plural
-from simswarm.userfiles import check_writable, make_subfolder, remove_file, write_file
+from simswarm.userfiles import (
+    ByProduct,
+    check_outputs,
+    check_writable,
+    make_subfolder,
+    real_path,
+    write_file,
+)
 
 if TYPE_CHECKING:
+    from concurrent.futures import Executor
+
     from simswarm.experiments.audit.checks import Severity
     from simswarm.experiments.audit.report import Report
     from simswarm.experiments.audit.subject import Subject
@@ -60,6 +71,11 @@ FROM_SWARM = Annotated[
 FAIL_ON = Annotated[
     Literal["data", "outage", "blip"], typer.Option(help="Exit with 1 from this severity upwards.")
 ]
+FIX = Annotated[Path | None, typer.Option(help="Write the fixes to this override file.")]
+SAVE = Annotated[Path | None, typer.Option(help="Write a page that shows each finding's run.")]
+OUT = Annotated[
+    Path, typer.Option(metavar="DIR", help="Save the findings' scenarios below this directory.")
+]
 
 
 @guarded
@@ -73,10 +89,9 @@ def audit(
     against: Annotated[
         str | None, typer.Option(help="An older stack: fail only on what is new.")
     ] = None,
-    fix: Annotated[Path | None, typer.Option(help="Write the fixes to this override file.")] = None,
-    save: Annotated[
-        Path | None, typer.Option(help="Write a page that shows each finding's run.")
-    ] = None,
+    fix: FIX = None,
+    save: SAVE = None,
+    out: OUT = AUDITS,
     workers: JOBS = None,
     executor: EXECUTOR = "local",
     scheduler: SCHEDULER = None,
@@ -96,36 +111,34 @@ def audit(
     if not files and (fix is not None or not from_swarm):
         raise InvalidUsage("which stack? simswarm audit stack.yml")
     if from_swarm:
-        on, nodes = _copy_swarm(with_services=not files)
+        on, nodes = _copy_swarm(out, with_services=not files)
         files, on = (files, on) if files else ([on], None)
     variables = variable_settings(env, env_file)
     subject = read_subject(files, on, variables)
     old = None if against is None else read_subject(_files(against), on, variables, files)
-    _check_outputs(
-        subject, [*files, *_files(against), *(env_file or ()), *filter(None, [on])], fix, save
-    )
+    wanted = out / f"{subject.name}-{_identify_stack(out, files, on, env, env_file)}"
+    _check_outputs(subject, wanted, fix, save)
     warn_of_files(subject.warnings)
-    folder = make_subfolder(AUDITS, subject.name)
     with (
         sigterm_interrupts(),
         open_workers(executor, scheduler, workers, fork=state.owns_process) as pool,
     ):
         with counted_runs() as progress:
             report = Auditor(pool, progress).audit(subject, old)
-        _save_scenarios(report, folder)
+        folder = _save_scenarios(report, wanted)
         _show(report, folder, fail_on, time.monotonic() - began)
         if report.is_interrupted:
             raise typer.Exit(INTERRUPTED)
-        if fix is not None:
-            _write_fixes(report, subject, fix, nodes)
-        elif report.changes.override and stack is not None:
+        with ByProduct("the fixes") as override:
+            if fix is not None:
+                _write_fixes(report, subject, fix, nodes)
+        if fix is None and report.changes.override and stack is not None:
             put_detail("next: --fix fixes.yml writes the fixes as an override file")
-        if save is not None:
-            from simswarm.experiments.audit.page import audit_page
-
-            with activity("writing the page"):
-                audit_page(report, folder, pool).save(save)
-            put_detail(f"wrote {save}")
+        with ByProduct("the page") as page:
+            if save is not None:
+                _write_page(report, folder, pool, save)
+    if not (override.is_saved and page.is_saved):
+        raise InvalidUsage("the report is complete, but a requested file wasn't saved")
     if any(entry.fails(fail_on) for entry in report.entries):
         raise typer.Exit(FAILED)
     raise typer.Exit(UNDECIDED if report.unchecked else OK)
@@ -141,53 +154,86 @@ def _files(argument: str | None) -> list[Path]:
     return [whole] if whole.exists() else list(map(Path, argument.split(",")))
 
 
-def _copy_swarm(*, with_services: bool) -> tuple[Path, dict[str, str]]:
+def _copy_swarm(out: Path, *, with_services: bool) -> tuple[Path, dict[str, str]]:
     """Save a copy of the running swarm. Return its scenario, and the node of each single task."""
     from simswarm.cli.init import read_running_swarm
+    from simswarm.experiments.journal import short_id
     from simswarm.runner.serve.from_swarm.swarm_copy import SCENARIO_FILE, SwarmCopy
 
     copy = SwarmCopy(read_running_swarm(None), with_env=False, with_configs=False)
-    folder = make_subfolder(AUDITS, "swarm-copy")
-    for name, content in (copy.files() if with_services else copy.nodes_alone()).items():
-        if (path := folder / name).parent != folder:
-            make_subfolder(folder, path.parent.name)
-        write_file(path, content, private=True)
-    return folder / SCENARIO_FILE, copy.nodes_of_single_tasks()
+    files = copy.files() if with_services else copy.nodes_alone()
+    identity = short_id({name: content.hex() for name, content in files.items()})
+
+    def save(parent: Path) -> Path:
+        folder = make_subfolder(parent, f"swarm-copy-{identity}")
+        for name, content in files.items():
+            if (path := folder / name).parent != folder:
+                make_subfolder(folder, path.parent.name)
+            write_file(path, content, private=True)
+        return folder / SCENARIO_FILE
+
+    return save_with_fallback("the copy of the swarm", out, save), copy.nodes_of_single_tasks()
 
 
-def _check_outputs(
-    subject: Subject, inputs: Sequence[Path], fix: Path | None, save: Path | None
-) -> None:
-    """Fail before the runs if a file can't be written, or must not be."""
+def _identify_stack(
+    out: Path,
+    files: Sequence[Path],
+    on: Path | None,
+    env: Sequence[str] | None,
+    env_files: Sequence[Path] | None,
+) -> str:
+    """Return digits that tell this stack from others whose first file has the same name."""
     from simswarm.experiments.audit.showing import is_override_file
+    from simswarm.experiments.journal import short_id
 
-    stacks = (Path(source.document.file) for source in subject.sources)
-    read = {file.resolve() for file in (*inputs, *stacks)}
-    for flag, path in (("--fix", fix), ("--save", save)):
-        if path is not None and path.resolve() in read:
-            raise InvalidUsage(f"{flag} {path}: that is an input, which an audit never changes")
-        if path is not None:
+    # With audit's own fixes it is still the same stack, whose fixed findings should disappear.
+    own = [file for file in files if not is_override_file(file)]
+    paths = [identify_file(file, out) for file in (*own, on, *(env_files or ())) if file]
+    return short_id({"files": paths, "variables": without_secrets(None, env)[1]})
+
+
+def _check_outputs(subject: Subject, folder: Path, fix: Path | None, save: Path | None) -> None:
+    """Fail before the runs if a file must not be written, and warn if it can't be."""
+    from simswarm.experiments.audit.saving import require_replaceable
+
+    check_outputs({"--fix": fix, "--save": save}, folder.parent)
+    for description, path in (("the fixes", fix), ("the page", save)):
+        if path is None:
+            continue
+        if os.path.isdir(path):
+            raise InvalidUsage(f"{path} is a directory: name a file for {description}")
+        if real_path(path).is_relative_to(real_path(folder)):
+            raise InvalidUsage(f"{path}: {folder} is for the scenarios; choose another path")
+        with ByProduct(description):
             check_writable(path)
-    if fix is not None and fix.is_file() and not is_override_file(fix):
-        raise InvalidUsage(f"--fix {fix}: that file exists, and no audit wrote it: name another")
+    if fix is not None:
+        require_replaceable(fix)
     if fix is not None and len(subject.stacks) > 1:
         raise InvalidUsage("--fix takes one stack at a time: simswarm audit STACK --on SCENARIO")
     if save is not None and save.suffix in (".yaml", ".yml"):
         raise InvalidUsage(f"--save {save}: name a file for the page, such as audit.html")
 
 
-def _save_scenarios(report: Report, folder: Path) -> None:
-    """Write the scenario of each finding, and remove those of findings that are gone."""
-    from simswarm.scenario.model.audit import Check
+def _save_scenarios(report: Report, folder: Path) -> Path | None:
+    """Write the scenario of each finding. Return their directory; None if they aren't saved."""
+    from simswarm.experiments.audit.saving import save_scenarios
 
-    for stale in folder.glob("*.yaml"):
-        if stale.name.startswith(get_args(Check)):
-            remove_file(stale)
-    for entry in report.entries:
-        write_file(folder / entry.file_name, entry.finding.scenario)
+    scenarios = {entry.file_name: entry.finding.scenario for entry in report.entries}
+    with ByProduct("the findings' scenarios; --out DIR names another directory"):
+        return save_scenarios(scenarios, folder)
+    return None
 
 
-def _show(report: Report, folder: Path, fail_on: Severity, seconds: float) -> None:
+def _write_page(report: Report, folder: Path | None, pool: Executor, path: Path) -> None:
+    from simswarm.experiments.audit.page import audit_page
+
+    check_writable(path)  # before all findings are run again
+    with activity("writing the page"):
+        audit_page(report, folder, pool).save(path)
+    put_detail(f"wrote {path}")
+
+
+def _show(report: Report, folder: Path | None, fail_on: Severity, seconds: float) -> None:
     from simswarm.experiments.audit.showing import WIDTH, outcomes, text
 
     total = f"{report.counts()} · {plural(report.runs, 'run')}"
@@ -206,11 +252,12 @@ def _show(report: Report, folder: Path, fail_on: Severity, seconds: float) -> No
 
 
 def _write_fixes(report: Report, subject: Subject, path: Path, nodes: Mapping[str, str]) -> None:
+    from simswarm.experiments.audit.saving import save_generated
     from simswarm.experiments.audit.showing import commands, override_file
 
     files = dict.fromkeys((*(source.document.file for source in subject.sources), str(path)))
     deploy = f"docker stack deploy {' '.join(f'-c {shlex.quote(file)}' for file in files)} STACK"
-    write_file(path, override_file(report, deploy, nodes))
+    save_generated(path, override_file(report, deploy, nodes))
     put_detail(
         f"wrote {path}" + ("; to deploy it:" if report.changes.override else ", without any fix")
     )

@@ -15,7 +15,7 @@ from simswarm.cli.exits import OK, UNDECIDED, InvalidUsage, guarded
 from simswarm.cli.progress import activity
 from simswarm.cli.state import put, put_detail, put_result, put_text
 from simswarm.swarm.base.words import plural
-from simswarm.userfiles import write_file
+from simswarm.userfiles import check_outputs, write_file
 
 if TYPE_CHECKING:
     from simswarm.experiments.validate.calibration import Calibration
@@ -46,6 +46,7 @@ def calibrate(
         one for name in bundles for one in (_last() if name == "last" else [open_bundle(name)])
     )
     opened = list({bundle.path.resolve(): bundle for bundle in named}.values())
+    check_outputs({"--out": out})
     runs = [read_real_run(bundle) for bundle in opened]
     scenario = load_locked(opened[0].lock)
     with activity("measuring"):

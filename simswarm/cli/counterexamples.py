@@ -15,11 +15,10 @@ from typing import TYPE_CHECKING, Any
 from simswarm.cli.progress import activity
 from simswarm.cli.state import put, put_detail
 from simswarm.swarm.base.words import plural
-from simswarm.userfiles import write_file
+from simswarm.userfiles import ByProduct, write_file
 
 if TYPE_CHECKING:
     from simswarm.experiments.hunt.target import Counterexample, OnText
-    from simswarm.report.viewer import Recording
     from simswarm.runner.results.run import Run
 
 
@@ -28,7 +27,8 @@ def saving(path: Path) -> Iterator[OnText]:
     """Yield a function that writes the smallest file so far, and shows how far the search is."""
 
     def save(text: str, runs: int) -> None:
-        write_file(path, text)
+        with ByProduct("the counterexample"):
+            write_file(path, text)
         lines = text.count("\n- ") + text.count("\n  - ")
         show(f"shrinking: {plural(lines, 'line')} left after {plural(runs, 'run')}")
 
@@ -57,25 +57,41 @@ def header_comment(found: Counterexample, name: str) -> str:
     return "".join(f"# {line}\n" for line in lines)
 
 
-def save_page(path: Path) -> tuple[Run, Recording]:
-    """Run a counterexample's file, and write its page beside it."""
-    from simswarm.cli.show import run_command
+def save_counterexample(found: Counterexample, path: Path) -> Path | None:
+    """Write a counterexample's file, and return its path; None if it can't be saved."""
+    with ByProduct("the counterexample"):
+        write_file(path, header_comment(found, str(path)) + found.text)
+        return path
+    return None
+
+
+def rerun(found: Counterexample, path: Path | None) -> Run:
+    """Run a counterexample: from its file if it was saved, so that line numbers refer to that."""
     from simswarm.experiments.api import run
+
+    return run(path or found.text)
+
+
+def save_page(done: Run, path: Path) -> Path | None:
+    """Write the page of a counterexample beside its file; return None if it can't be saved."""
+    from simswarm.cli.show import run_command
     from simswarm.report.viewer import raft_page, swarm_page
 
-    done = run(str(path))
     done.command = run_command(path)
     recording = done.recording()
     has_steps = done.scenario.hunt is not None and recording.has_raft_steps
-    (raft_page(recording) if has_steps else swarm_page(recording)).save(path.with_suffix(".html"))
-    return done, recording
+    page = raft_page(recording) if has_steps else swarm_page(recording)
+    with ByProduct("the counterexample's page"):
+        return page.save(path.with_suffix(".html"))
+    return None
 
 
-def print_story(found: Counterexample, path: Path) -> None:
+def print_story(found: Counterexample, path: Path | None) -> None:
     """Print the story of the smallest failing run and its necessary faults, and save its page."""
     from simswarm.cli import show
 
-    done, recording = save_page(path)
+    done = rerun(found, path)
+    page = None if path is None else save_page(done, path)
     show.header(done.scenario, done.seed)
     for words, needed in zip(found.faults, found.necessary, strict=False):
         put_detail(f"  {'necessary    ' if needed else 'not necessary'}  {words}")
@@ -85,7 +101,7 @@ def print_story(found: Counterexample, path: Path) -> None:
         from simswarm.report.viewer.narrative import Transcript, narrate
         from simswarm.report.viewer.raft_trace import raft_steps
 
-        steps = narrate(Transcript(raft_steps(recording.records)), found.message)
+        steps = narrate(Transcript(raft_steps(done.records)), found.message)
         for line in ("what the members did", *steps, ""):
             put_detail(line, wrap=False)
     show.verdicts(done)
@@ -96,10 +112,12 @@ def print_story(found: Counterexample, path: Path) -> None:
         f"{found.original_count} faults and events at first, {len(found.faults)} left after "
         f"{plural(found.runs, 'more run')}, {outcome}"
     )
-    from simswarm.cli.show import run_command
-
-    put(f"page   {path.with_suffix('.html')}")
-    put(f"again  {run_command(path)}")
+    if page is not None:
+        put(f"page   {page}")
+    if path is None:
+        put(f"the counterexample wasn't saved; this is its scenario:\n{found.text.rstrip()}")
+    else:
+        put(f"again  {show.run_command(path)}")
 
 
 def to_json(found: Counterexample, path: Path | None) -> dict[str, Any]:
@@ -117,4 +135,4 @@ def to_json(found: Counterexample, path: Path | None) -> dict[str, Any]:
         "runs_to_shrink": found.runs,
         "shrinking_unfinished": found.is_unfinished,
         "file": None if path is None else str(path),
-    }
+    } | ({"text": found.text} if path is None else {})

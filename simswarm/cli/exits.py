@@ -21,6 +21,7 @@ import typer
 from simswarm.cli.state import PIPELINE_FORMATS, discard_output, put_json, put_outcomes, state, warn
 from simswarm.extras import needed_by
 from simswarm.swarm.base.errors import PrivateFileWarning, describe_os_error
+from simswarm.userfiles import NotSavedWarning, protecting_inputs
 
 if TYPE_CHECKING:
     from simswarm.problems import Problem
@@ -38,21 +39,22 @@ class InvalidUsage(Exception):
 class RunCrashed(Exception):
     """simswarm itself failed during a run; `saved` is the path of the partial bundle."""
 
-    def __init__(self, cause: Exception, saved: str) -> None:
+    def __init__(self, cause: Exception, saved: str | None) -> None:
         super().__init__(str(cause))
         self.cause = cause
         self.saved = saved
 
 
 def guarded(command: Callable[P, None]) -> Callable[P, None]:
-    """Decorate a command: turn every exception into a message and an exit code."""
+    """Decorate a command: protect its input files, and turn exceptions into exit codes."""
 
     @functools.wraps(command)
     def run(*args: P.args, **kwargs: P.kwargs) -> None:
         try:
             # commands warn of private files themselves, before the run
             quiet = warnings.catch_warnings(action="ignore", category=PrivateFileWarning)
-            with needed_by(f"simswarm {command.__name__}"), quiet:
+            with needed_by(f"simswarm {command.__name__}"), quiet, protecting_inputs():
+                _print_unsaved_files()
                 command(*args, **kwargs)
         except typer.Exit:
             raise
@@ -62,6 +64,22 @@ def guarded(command: Callable[P, None]) -> Callable[P, None]:
             _exit_with_error(error)
 
     return run
+
+
+def _print_unsaved_files() -> None:
+    """Print each distinct `NotSavedWarning` as a plain line, until `catch_warnings` ends."""
+    show_other = warnings.showwarning
+    printed: set[str] = set()
+
+    def show(message: Warning | str, *details: Any, **named: Any) -> None:
+        if not isinstance(message, NotSavedWarning):
+            show_other(message, *details, **named)
+        elif str(message) not in printed:
+            printed.add(str(message))
+            warn(f"warning: {message}")
+
+    warnings.simplefilter("always", NotSavedWarning)
+    warnings.showwarning = show
 
 
 @contextlib.contextmanager
@@ -97,7 +115,7 @@ def _exit_with_error(error: Exception) -> NoReturn:
             _abandon_unwritable_stdout()
             _end(USAGE, f"error: {describe_os_error(error)}")
         case _:
-            _report_bug(error, "", verbose=state.verbose)
+            _report_bug(error, None, verbose=state.verbose)
 
 
 def _abandon_unwritable_stdout() -> None:
@@ -109,7 +127,7 @@ def _abandon_unwritable_stdout() -> None:
         discard_output(sys.stdout)
 
 
-def _report_bug(error: Exception, saved: str, *, verbose: bool) -> NoReturn:
+def _report_bug(error: Exception, saved: str | None, *, verbose: bool) -> NoReturn:
     lines = [f"bug in simswarm: {type(error).__name__}: {error}"]
     lines += list(getattr(error, "__notes__", []))
     if verbose:

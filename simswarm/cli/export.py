@@ -12,7 +12,7 @@ from simswarm.cli.bundles import BUNDLE, open_bundle
 from simswarm.cli.exits import NOT_DETERMINISTIC, OK, InvalidUsage, guarded
 from simswarm.cli.run import duration_option
 from simswarm.cli.state import put, put_detail, put_json, say, state
-from simswarm.userfiles import make_subfolder, write_file
+from simswarm.userfiles import make_subfolder, refuse_inputs, write_file
 
 FORMATS = ("tla",)
 SPECIFICATION = ("SwarmRaft.tla", "RaftTrace.tla", "RaftTrace.cfg")
@@ -35,6 +35,8 @@ def export(
     if to not in FORMATS:
         raise InvalidUsage(f"no format '{to}': there is {', '.join(FORMATS)}")
     opened = open_bundle(bundle)
+    if out is not None:
+        refuse_inputs(out, *(out / name for name in (f"{TRACE_MODULE}.tla", *SPECIFICATION)))
     end = None if until is None else duration_option(until, "--until")
     found = traced(load_locked(opened.lock), end)
     if until is None and found.digest != opened.result.get("digest"):

@@ -32,7 +32,7 @@ from simswarm.cli.show import warn_of_files
 from simswarm.cli.state import put_detail, put_json, put_text, say, state
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
 from simswarm.cli.variables import ENV, ENV_FILE
-from simswarm.userfiles import make_subfolder, write_file
+from simswarm.userfiles import check_outputs, make_subfolder
 
 if TYPE_CHECKING:
     from simswarm.experiments.hunt.search import Search, Totals
@@ -139,22 +139,24 @@ def hunt(
         if mutant and not _needs_whole_swarm(mutant):
             raise InvalidUsage(f"--mutant {mutant} is for managers alone: leave FILE out")
         given = overrides(set, env, env_file)
-        swarm, can_recover = _swarm(file, profile, given, between, keep_quorum, mutant.upper())
+        swarm, can_recover = _swarm(file, profile, given, between, keep_quorum, mutant.upper(), out)
         target = replace(swarm, shrink_seconds=duration_option(shrink_for, "--shrink-for") / 1e9)
     limit = _budget(budget)
     first, last = _range(seeds, endless=limit is not None)
     from simswarm.experiments.hunt.search import Search, journal_folder
-    from simswarm.experiments.journal import Journal, locked_folder
+    from simswarm.experiments.journal import default_journal_folder, locked_folder
 
     root = out or HUNTS
-    folder = make_subfolder(root, journal_folder(target, first, last, root).name)
-    with locked_folder(folder):
-        if out is None:
-            journal = Journal(folder)
-            if fresh:
-                journal.delete()
-            journal.require_started_here(root)
-        search = Search(target, first, last, limit, keep_going, root, fresh, can_recover)
+    folder = journal_folder(target, first, last, root)
+    if out is not None:
+        make_subfolder(out, folder.name)
+    with (
+        locked_folder(folder)
+        if out
+        else default_journal_folder(folder, root, fresh=fresh) as locked
+    ):
+        journals = None if locked is None else root
+        search = Search(target, first, last, limit, keep_going, journals, fresh, can_recover)
         _search(search, executor, scheduler, workers, root)
 
 
@@ -186,7 +188,8 @@ def _swarm(
     given: dict[str, Any],
     between: str | None,
     keep_quorum: bool,
-    mutant: str = "",
+    mutant: str,
+    out: Path | None,
 ) -> tuple[Swarm, bool]:
     """Return a file's target, and whether its swarm can recover from the file's own events."""
     from simswarm.experiments.hunt.swarm.target import PROFILES, Swarm
@@ -199,6 +202,7 @@ def _swarm(
         raise InvalidUsage(f"{file} is what a hunt has found: simswarm run {file} plays it")
     _require_known("--profile", profile, PROFILES)
     warn_of_files(scenario.origin.file_warnings)
+    check_outputs({}, out)
     window = _window(between)
     can_recover = True if scenario.x_services else _run_without_faults(scenario, file)
     if mutant:
@@ -296,7 +300,7 @@ def _search(
     from simswarm.experiments.hunt.target import NotReproducible
 
     _announce(search)
-    found: list[tuple[Counterexample, Path]] = []
+    found: list[tuple[Counterexample, Path | None]] = []
     with sigterm_interrupts():
         try:
             if not search.is_over and not (search.totals.failed and not search.keep_going):
@@ -332,25 +336,31 @@ def _announce(search: Search) -> None:
         say(f"{_done(search.totals)} are done already: going on at seed {search.next_seed}")
 
 
-def _shrink(target: Target, seed: int, out: Path) -> tuple[Counterexample, Path]:
+def _shrink(target: Target, seed: int, out: Path) -> tuple[Counterexample, Path | None]:
     """Shrink a seed's failing scenario, and save the smallest file at every step."""
-    from simswarm.cli.counterexamples import header_comment, saving
+    from simswarm.cli.counterexamples import save_counterexample, saving
+    from simswarm.experiments.hunt.target import Managers
+    from simswarm.experiments.journal import short_id
 
-    path = out / f"{target.label}-{seed}.yaml"
-    found = target.counterexample(seed)
-    write_file(path, header_comment(found, str(path)) + found.text)
-    say(f"saved {path}; shrinking it …")
+    # Different scenarios may have the same name, as a scenario and its counterexample do.
+    suffix = "" if isinstance(target, Managers) else f"-{short_id(target.about)}"
+    path = out / f"{target.label}{suffix}-{seed}.yaml"
+    if save_counterexample(target.counterexample(seed), path):
+        say(f"saved {path}; shrinking it …")
     with saving(path) as save:
         small = target.shrink(seed, save)
-    write_file(path, header_comment(small, str(path)) + small.text)
-    return small, path
+    return small, save_counterexample(small, path)
 
 
-def _print_resume_hint(search: Search, found: list[tuple[Counterexample, Path]]) -> None:
+def _print_resume_hint(search: Search, found: list[tuple[Counterexample, Path | None]]) -> None:
     put_detail(f"\nstopped: {_done(search.totals)}")
     for _, path in found:
-        put_detail(f"found  {path}", wrap=False)
-    put_detail(f"go on with the same command: it takes up its journal at seed {search.next_seed}")
+        if path is not None:
+            put_detail(f"found  {path}", wrap=False)
+    if search.folder is not None:
+        put_detail(
+            f"go on with the same command: it takes up its journal at seed {search.next_seed}"
+        )
     if state.format != "text":
         put_json(_json(search) | {"verdict": "interrupted", "exit_code": 130})
 
@@ -362,20 +372,18 @@ def _done(totals: Totals) -> str:
 # ── reporting ────────────────────────────────────────────────────────────────────────────────
 
 
-def _report(search: Search, found: list[tuple[Counterexample, Path]]) -> NoReturn:
-    from simswarm.cli.counterexamples import print_story, save_page, to_json
+def _report(search: Search, found: list[tuple[Counterexample, Path | None]]) -> NoReturn:
+    from simswarm.cli.counterexamples import print_story, rerun, save_page, to_json
 
     if found:
         search.done.end("violated")
     elif search.is_over:
         search.done.end("held")
     if state.format != "text":
-        for _, path in found:
-            save_page(path)
-        rows = [
-            to_json(counterexample, path) | {"page": str(path.with_suffix(".html"))}
-            for counterexample, path in found
-        ]
+        rows = []
+        for counterexample, path in found:
+            page = None if path is None else save_page(rerun(counterexample, path), path)
+            rows.append(to_json(counterexample, path) | {"page": str(page) if page else None})
         if rows:
             put_json(_json(search) | {"verdict": "violated"} | rows[0] | {"found": rows})
         else:
@@ -422,7 +430,7 @@ def _print_no_violation(search: Search) -> None:
         put_text(f"  quirks of Docker that were allowed for: {', '.join(quirks)}")
     if search.is_over:
         put_detail(f"more  --seeds {search.last + 1}..{2 * search.last - search.first + 1}")
-    else:
+    elif search.folder is not None:
         put_detail("more  the same command continues from here")
 
 

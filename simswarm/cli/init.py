@@ -15,7 +15,7 @@ from simswarm.cli.exits import LIVE, InvalidUsage, guarded, put_failure
 from simswarm.cli.state import put, put_detail, put_json, state, warn
 from simswarm.cli.variables import ENV, ENV_FILE, variable_settings
 from simswarm.swarm.base.errors import Unavailable
-from simswarm.userfiles import make_subfolder, write_file
+from simswarm.userfiles import make_subfolder, protecting_inputs, refuse_inputs, write_file
 
 if TYPE_CHECKING:
     from simswarm.runner.serve.from_swarm.snapshot import Snapshot
@@ -82,8 +82,6 @@ def init(
     notes, options = list[str](), ""
     if stack:
         out = out or folder / SCENARIO
-        if out.resolve() in (file.resolve() for file in (*stack, *(env_file or ()))):
-            raise InvalidUsage(f"{out} is an input: name another file with --out")
         text, options = _scenario_for(stack, out.parent, env, env_file)
         folder, files = out.parent, {out.name: text}
         notes = ["all but the stack is guessed: read the file, and correct it"]
@@ -94,6 +92,7 @@ def init(
     else:
         files = EXAMPLE
     paths = {folder / name: content for name, content in files.items()}
+    refuse_inputs(*paths)
     for path in paths:
         if (path.exists() or path.is_symlink()) and not force:
             other = "another file with --out" if stack else "another folder"
@@ -182,7 +181,8 @@ def _stack_in(folder: Path) -> list[Path]:
 
     found = []
     for file in sorted(file for suffix in _SUFFIXES for file in folder.glob(f"[!.]*{suffix}")):
-        with suppress(InvalidUsage):
+        # A file that is only probed is no input: --force may replace an earlier scenario.
+        with suppress(InvalidUsage), protecting_inputs():
             if looks_like_stack(_text(file)):
                 found.append(file)
     if len(found) > 1:

@@ -7,6 +7,7 @@ import json
 import os
 import sys
 from collections.abc import Sequence
+from contextlib import nullcontext, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -14,10 +15,24 @@ import typer
 
 from simswarm.cli.exits import FAILED, OK, UNDECIDED, InvalidUsage, guarded, sigterm_interrupts
 from simswarm.cli.hunt import read_seed_range
+from simswarm.cli.outputs import identify_file
 from simswarm.cli.progress import activity
 from simswarm.cli.state import put, put_result, say, state, warn
 from simswarm.interpreter import python_command
-from simswarm.userfiles import check_writable, make_folder, remove_file, write_file
+from simswarm.userfiles import (
+    LONGEST_LINE,
+    ByProduct,
+    check_outputs,
+    check_writable,
+    note_inputs,
+    open_file,
+    protecting_inputs,
+    read_file,
+    real_path,
+    refuse_inputs,
+    remove_file,
+    write_file,
+)
 
 if TYPE_CHECKING:
     from simswarm.experiments.lab.grading.grader import Grade
@@ -62,10 +77,12 @@ def hunt(
     from simswarm.swarm.base.errors import InvalidSpec
 
     _fix_hash_seed()
-    make_folder(out)
-    check_writable(out / "finding.html")
     assumptions: dict[str, Any] = {"network": network, "crash": crash, "clocks": clocks}
     file, _, name = node.partition(":")
+    note_inputs(Path(file))
+    check_outputs({}, out)
+    with ByProduct("pages and tests") if out == FINDINGS else nullcontext():
+        check_writable(out / "finding.html")
     packages = extensions.split(",") if extensions else []
     if name and packages:
         raise InvalidUsage(f"--extensions is for Maelstrom; give {name} the attribute `extensions`")
@@ -131,21 +148,35 @@ def _report_hunt(report: Report, out: Path, file: Path, name: str) -> None:
         f"sys.path.insert(0, str((Path(__file__).parent / {folder!r}).resolve()))\n"
         f"from {file.stem} import {name}\n"
     )
+    header = f"# Found by simswarm lab hunt in {identify_file(file, out)!r}\n"
     findings = []
     for finding in report.findings:
         say(f"repeating under other hash seeds: {finding.kind}")
-        stem = f"{name or file.stem}_{finding.name}"
+        stem = _choose_stem(out, f"{name or file.stem}_{finding.name}", header)
         page, test = out / f"{stem}.html", out / f"test_{stem}.py"
-        finding.save_page(page)
-        write_file(test, imports + finding.as_test(name) if name else finding.as_test())
         fields = {key: getattr(finding, key) for key in ("kind", "invariant", "count", "seed")}
-        findings.append(
-            fields | {"message": finding.outcome.message, "page": str(page), "test": str(test)}
-        )
+        fields |= {"message": finding.outcome.message, "page": None, "test": None}
+        with ByProduct("pages and tests"):
+            finding.save_page(page)
+            write_file(
+                test, header + (imports + finding.as_test(name) if name else finding.as_test())
+            )
+            fields |= {"page": str(page), "test": str(test)}
+        findings.append(fields)
     verdict = "violated" if findings else "held" if report.held else "undecided"
     result = {"verdict": verdict, "runs": report.runs, "findings": findings, "report": str(report)}
-    saved = [f"saved {one['page']} and {one['test']}" for one in findings]
+    saved = [f"saved {row['page']} and {row['test']}" for row in findings if row["test"]]
     put_result(result, lambda: put("\n".join([str(report), *saved])))
+
+
+def _choose_stem(out: Path, stem: str, header: str) -> str:
+    """Return the name for a finding's files; with a suffix if another program's test has it."""
+    from simswarm.experiments.journal import short_id
+
+    with suppress(OSError), protecting_inputs(), open_file(out / f"test_{stem}.py") as test:
+        if test.read(len(header.encode())) != header.encode():
+            return f"{stem}_{short_id({'program': header})}"
+    return stem
 
 
 @app.command()
@@ -180,11 +211,14 @@ def grade(
         raise InvalidUsage("grading needs Linux, or macOS with --trust; on Windows use WSL")
     if results.suffix != ".json":
         raise InvalidUsage(f"--results names a file that ends in .json, found {results}")
+    _protect_submission(Path(handin.rsplit(":", 1)[0]), results)
+    note_inputs(stages)
     remove_file(results)  # an old or handed-in file must not pass for this grade
     check_writable(results)
     overrides = {name: value for name, value in (("members", members), ("seeds", seeds)) if value}
     written = read_stages(stages) if stages else [Stage(name="all faults")]
     chosen = [stage.model_copy(update=overrides) for stage in written]
+    refuse_inputs(*_page_paths(results, len(chosen)))
     with sigterm_interrupts(), TemporaryDirectory(prefix="simswarm-grade-") as folder:
         sandbox = Sandbox(HandIn.parse(handin), Path(folder))
         exposed = sandbox.why_not_isolated([stages] if stages else [])
@@ -203,10 +237,29 @@ def grade(
     raise typer.Exit(FAILED if any(grade.failure for grade in grades) else OK)
 
 
+def _protect_submission(submission: Path, results: Path) -> None:
+    """Mark a submission as an input, including the file in its directory that `results` names."""
+    note_inputs(submission)
+    if not real_path(results).is_relative_to(real_path(submission)):
+        return
+    try:
+        with protecting_inputs():
+            content = read_file(results, LONGEST_LINE)
+    except OSError:
+        return
+    # An earlier or forged grade must be replaced. JSON can spell "score" with escapes.
+    if b"score" not in content and b"\\u00" not in content:
+        note_inputs(results)
+
+
+def _page_paths(results: Path, stages: int) -> list[Path]:
+    return [results.with_name(f"{results.stem}.stage-{n}.html") for n in range(1, stages + 1)]
+
+
 def _report(grades: Sequence[Grade], path: Path, *, isolated: bool) -> None:
     from simswarm import __version__
 
-    pages = [path.with_name(f"{path.stem}.stage-{n}.html") for n in range(1, len(grades) + 1)]
+    pages = _page_paths(path, len(grades))
     tests = [grade.as_json(page) for grade, page in zip(grades, pages, strict=True)]
     score, most = (sum(test[key] for test in tests) for key in ("score", "max_score"))
     extra = {"simswarm": __version__, "isolated": isolated}
@@ -216,7 +269,7 @@ def _report(grades: Sequence[Grade], path: Path, *, isolated: bool) -> None:
     lines = []
     for grade, page in zip(grades, pages, strict=True):
         reason = grade.failure or f"{grade.report.runs} runs"
-        where = f" ({page})" if grade.report.findings else ""
+        where = f" ({page})" if page.exists() else ""
         verdict = "FAIL" if grade.failure else "PASS"
         lines.append(f"  {verdict}  {grade.stage.name:<{width}}  {reason}{where}")
     put_result(results, lambda: put("\n".join([*lines, f"{score:g} of {most:g} points: {path}"])))

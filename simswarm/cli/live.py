@@ -27,7 +27,14 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, ParamSpec
 import typer
 
 from simswarm.cli.exits import LIVE, VERDICTS, InvalidUsage, guarded
-from simswarm.cli.run import FILE, SET, duration_option, overrides, repeat_arguments
+from simswarm.cli.run import (
+    FILE,
+    SET,
+    check_run_outputs,
+    duration_option,
+    overrides,
+    repeat_arguments,
+)
 from simswarm.cli.state import put, put_detail, put_json, put_text, say, state, warn
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.extras import MissingExtra, needed_by
@@ -453,6 +460,7 @@ def run(
     options = live_options(swarm, engine, on, allow_privileges=allow_privileges)._replace(keep=keep)
     scenario, problems = load_and_check(file, settings, options, _image_lookup(options))
     _refuse(problems)
+    check_run_outputs(out, trace)
     folder = _folder(name, dir)
     end = None if until is None else duration_option(until, "--until")
     show.header(scenario, scenario.seed)

@@ -13,6 +13,7 @@ import typer
 from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.state import put, put_result, say
 from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.userfiles import note_inputs
 
 if TYPE_CHECKING:
     from simswarm.experiments.sweep.table import Table
@@ -68,6 +69,7 @@ def plot(
     if at is not None and chosen not in ("spread", "views"):
         raise InvalidUsage("--at goes with --kind spread or --kind views")
     if of_sweep:
+        note_inputs(source / "summary.csv")  # not read, but a part of the sweep
         metric, drawing = _of_sweep(source, chosen, metric, by)
         # the name comes from the sweep's table, and must not lead out of its folder
         target = out or source / (re.sub(r"[^\w -]", "_", metric) + f"-{chosen}")

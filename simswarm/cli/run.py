@@ -5,7 +5,7 @@ from __future__ import annotations
 import signal
 import threading
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from types import FrameType
 from typing import TYPE_CHECKING, Annotated, Any
@@ -21,7 +21,7 @@ from simswarm.cli.variables import (
     variable_settings,
     without_secrets,
 )
-from simswarm.userfiles import check_writable, make_folder
+from simswarm.userfiles import ByProduct, check_outputs, check_writable, make_folder
 
 if TYPE_CHECKING:
     from simswarm.experiments.hunt.determinism import Difference
@@ -130,14 +130,26 @@ def repeat_arguments(
     return words
 
 
+def check_run_outputs(out: Path | None, trace: Path | None) -> None:
+    """Refuse values of `--out` and `--trace` that collide with an input or with the bundle."""
+    from simswarm.runner.results.bundle import DEFAULT_FOLDER, SUFFIX
+
+    if trace is not None and trace.is_dir():
+        raise InvalidUsage(f"--trace {trace} is a folder")
+    check_outputs({"--trace": trace}, out or DEFAULT_FOLDER)
+    # The bundle's name contains the digest, which is known only after the run.
+    if trace is not None and trace.suffix == SUFFIX:
+        raise InvalidUsage(f"--trace {trace}: {SUFFIX} is for bundles; use a name like run.ndjson")
+
+
 def _prepare_output(out: Path | None, trace: Path | None) -> None:
-    """Create the output folders, so that an unwritable one fails before the run."""
+    """Fail before the run if a requested output can't be written."""
     from simswarm.runner.results.bundle import DEFAULT_FOLDER
 
-    make_folder(out or DEFAULT_FOLDER)
+    check_run_outputs(out, trace)
+    with ByProduct("the run's bundle") if out is None else nullcontext():
+        make_folder(out or DEFAULT_FOLDER)
     if trace is not None:
-        if trace.is_dir():
-            raise InvalidUsage(f"--trace {trace} is a folder")
         check_writable(trace)
 
 
@@ -244,16 +256,22 @@ def perform(
     except (ScenarioError, Unsupported, FormationFailed):
         raise
     except Exception as error:
-        from simswarm.runner.results.bundle import DEFAULT_FOLDER
-        from simswarm.runner.results.run import Run
-
-        name, text = f"{scenario.name}-{runner.seed}-bug.swrun", f"{type(error).__name__}: {error}"
-        result = {"scenario": scenario.name, "seed": runner.seed, "digest": "", "verdict": None}
-        records = runner.world.trace
-        partial_run = Run(scenario, runner.seed, scenario.until, result | {"error": text}, records)
-        path = partial_run.save(DEFAULT_FOLDER / name, error=text)
-        raise RunCrashed(error, str(path)) from error
+        raise RunCrashed(error, _save_crashed_run(scenario, runner, error)) from error
     return done
+
+
+def _save_crashed_run(scenario: Scenario, runner: ScenarioRunner, error: Exception) -> str | None:
+    """Save the run up to a bug in simswarm. Return the bundle's path; None if it isn't saved."""
+    from simswarm.runner.results.bundle import DEFAULT_FOLDER
+    from simswarm.runner.results.run import Run
+
+    name, text = f"{scenario.name}-{runner.seed}-bug.swrun", f"{type(error).__name__}: {error}"
+    result = {"scenario": scenario.name, "seed": runner.seed, "digest": "", "verdict": None}
+    records = runner.world.trace
+    partial_run = Run(scenario, runner.seed, scenario.until, result | {"error": text}, records)
+    with ByProduct("the run's bundle"):
+        return str(partial_run.save(DEFAULT_FOLDER / name, error=text))
+    return None
 
 
 def _end_early(runner: ScenarioRunner) -> Run:
@@ -265,19 +283,27 @@ def _end_early(runner: ScenarioRunner) -> Run:
     return so_far
 
 
-def _save(done: Run, out: Path | None, trace: Path | None, meta: dict[str, Any]) -> Path:
-    """Write the bundle and the trace; a first Ctrl-C takes effect only afterwards."""
+def _save(done: Run, out: Path | None, trace: Path | None, meta: dict[str, Any]) -> bool:
+    """Write the bundle and the trace; a first Ctrl-C takes effect only afterwards.
+
+    Returns:
+        False if a file that `--out` or `--trace` asks for is missing.
+    """
     from simswarm.runner.results.bundle import DEFAULT_FOLDER, write_trace
 
+    done.result["bundle"] = None
     try:
         with activity("saving the run"), interruptible(lambda *_: None):
-            bundle = done.save(folder=out or DEFAULT_FOLDER, **meta)
-            if trace is not None:
-                write_trace(trace, done.records)
+            with ByProduct("the run's bundle") as bundle:
+                done.save(folder=out or DEFAULT_FOLDER, **meta)
+            with ByProduct("the trace") as trace_file:
+                if trace is not None:
+                    write_trace(trace, done.records)
     except Interrupted:
-        say(f"saved {bundle}")
+        if done.result["bundle"]:
+            say(f"saved {done.result['bundle']}")
         raise KeyboardInterrupt from None
-    return bundle
+    return trace_file.is_saved and (bundle.is_saved or out is None)
 
 
 def report(
@@ -294,12 +320,14 @@ def report(
     from simswarm.report.story import turning_points
 
     done.command = show.run_command(*asked, "--seed", done.seed)
-    bundle = _save(done, out, trace, meta)
+    is_complete = _save(done, out, trace, meta)
     lines = done.story_lines()
     show.story(lines, turning_points(lines, done.records) if predict and not state.quiet else ())
     show.verdicts(done)
-    show.footer(done, asked, str(bundle))
+    show.footer(done, asked, done.result["bundle"])
     show.json_result(done)
+    if not is_complete:
+        raise InvalidUsage("the run has ended, but a requested file wasn't saved")
 
 
 def overrides(

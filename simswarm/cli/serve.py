@@ -17,7 +17,7 @@ from simswarm.cli.show import warn_of_files
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.variables import ENV, ENV_FILE, variable_settings
 from simswarm.swarm.base.words import plural
-from simswarm.userfiles import check_writable, write_file
+from simswarm.userfiles import check_outputs, check_writable, note_inputs, write_file
 
 if TYPE_CHECKING:
     from simswarm.runner.serve.server import Addresses
@@ -68,8 +68,10 @@ def serve(
     given |= {"cluster.formed": False} if no_swarm else {}
     scenario = load_served(file, given | ({} if seed is None else {"seed": seed}))
     warn_of_files(scenario.origin.file_warnings)  # also without --record: clients can save it
+    note_inputs(tls_cert, tls_key, tls_ca)
+    check_outputs({"--record": record, "--socket": socket}, socket_dir)
     if record is not None:
-        _check_writable(record, scenario.file if file else "")
+        check_writable(record)
     say(f"starting {plural(scenario.cluster.managers + scenario.cluster.workers, 'node')}")
     raise_open_files_limit()
     with closing(Session(scenario, factor)) as session:
@@ -121,13 +123,6 @@ def _announce(addresses: Addresses, port: int) -> None:
     if port:
         say(f"also listening on TCP port {port}")
     say("Ctrl-C stops the swarm")
-
-
-def _check_writable(path: Path, scenario_file: str) -> None:
-    """Fail now if the recording couldn't be saved at the end."""
-    if scenario_file and path.exists() and path.samefile(scenario_file):
-        raise InvalidUsage("--record would overwrite the scenario: name another file")
-    check_writable(path)
 
 
 def _save(path: Path, recording: str) -> None:

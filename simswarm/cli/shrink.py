@@ -14,7 +14,7 @@ from simswarm.cli.bundles import open_bundle
 from simswarm.cli.exits import OK, InvalidUsage, guarded
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.swarm.base.words import plural
-from simswarm.userfiles import write_file
+from simswarm.userfiles import check_writable
 
 if TYPE_CHECKING:
     from simswarm.experiments.hunt.target import Counterexample, OnText
@@ -34,12 +34,16 @@ def shrink(
     Faults and events are left out until each one that remains is necessary; then nodes, services
     and settings get simpler. The same invariant or expectation still fails.
     """
-    from simswarm.cli.counterexamples import header_comment, saving, to_json
+    from simswarm.cli.counterexamples import header_comment, save_counterexample, saving, to_json
     from simswarm.cli.show import run_command
+    from simswarm.experiments.journal import short_id
     from simswarm.scenario.loading.load import load_locked
 
     opened = open_bundle(bundle)
-    path = out or SHRUNK / f"{opened.path.stem}.yaml"
+    if out is not None:
+        check_writable(out)
+    # Bundles of different scenarios may have the same name, as those of two sweeps do.
+    path = out or SHRUNK / f"{opened.path.stem}-{short_id({'scenario': opened.lock})}.yaml"
     scenario = load_locked(opened.lock)
     of_kind = _of_swarm if scenario.hunt is None else _of_hunt
     try:
@@ -50,7 +54,7 @@ def shrink(
             say(f"\nstopped: {path} is the smallest so far")
         raise
     text = header_comment(found, str(path)) + found.text
-    write_file(path, text)
+    saved = save_counterexample(found, path)
     say(f"fails: {found.invariant}", style="bold red")
     say(f"  {found.message}")
     for words, needed in zip(found.faults, found.necessary, strict=True):
@@ -62,8 +66,11 @@ def shrink(
     if state.format == "text":
         put(text.rstrip("\n"))
     else:
-        put_json({"verdict": "shrunk", **to_json(found, path), "scenario": text})
-    say(f"again  {run_command(path)}")
+        put_json({"verdict": "shrunk", **to_json(found, saved), "scenario": text})
+    if saved is not None:
+        say(f"again  {run_command(saved)}")
+    elif out is not None:
+        raise InvalidUsage(f"the scenario was printed, but not saved as {out}")
     raise typer.Exit(OK)
 
 

@@ -52,7 +52,7 @@ def sweep(
 ) -> None:
     """Run a scenario many times: seeds × grid. An interrupted sweep is resumed."""
     from simswarm.experiments.executor import open_workers
-    from simswarm.experiments.journal import Journal, locked_folder, short_id
+    from simswarm.experiments.journal import default_journal_folder, locked_folder, short_id
     from simswarm.experiments.sweep.sweep import Sweep, plan
     from simswarm.runner.runner import require_swarm
     from simswarm.scenario.loading.load import load_scenario
@@ -64,10 +64,8 @@ def sweep(
     planned = plan(scenario, read_seeds(seeds))
     warn_of_files((*planned.file_warnings, *planned.notes))
     folder = out or SWEEPS / f"{scenario.name}-{short_id(planned.parameters)}"
-    with locked_folder(folder):
-        if out is None:
-            Journal(folder).require_started_here(folder)
-        running = Sweep(planned, folder)
+    with locked_folder(folder) if out else default_journal_folder(folder, folder) as locked:
+        running = Sweep(planned, folder, saves=locked is not None)
         _show_plan(running)
         try:
             if running.left:
@@ -77,12 +75,13 @@ def sweep(
                 ):
                     running.run(pool, pool.count, add, remote=pool.remote)
         except KeyboardInterrupt:
-            say(f"\nstopped: {len(running.rows)} of {planned.total} runs are kept")
-            say("the same command continues")
+            if running.saves:
+                say(f"\nstopped: {len(running.rows)} of {planned.total} runs are kept")
+                say("the same command continues")
             running.write()
             raise
         written = running.write()
-    _report(running, written, repeat_arguments(file, set, env, env_file))
+    _report(running, written, repeat_arguments(file, set, env, env_file), out)
 
 
 def read_seeds(text: str | None) -> list[int] | None:
@@ -151,7 +150,7 @@ def show_failures(failures: Sequence[dict[str, Any]]) -> None:
         put_detail(f"  again  {failure['again']}", wrap=False)
 
 
-def _report(running: Sweep, paths: list[Path], asked: Sequence[str]) -> None:
+def _report(running: Sweep, paths: list[Path], asked: Sequence[str], out: Path | None) -> None:
     from simswarm.scenario.guesses import guess_lines
 
     failures = _failures(running, asked)
@@ -170,8 +169,11 @@ def _report(running: Sweep, paths: list[Path], asked: Sequence[str]) -> None:
     for row in running.table():
         if row["verdict"] == "bug":
             say(f"bug in simswarm at seed {row['seed']}: {row['error']}", style="bold red")
-    put_detail(f"wrote {', '.join(str(path) for path in paths)}")
-    put_detail(f"look  simswarm plot {running.folder}", wrap=False)
+    if paths:
+        put_detail(f"wrote {', '.join(str(path) for path in paths)}")
+        put_detail(f"look  simswarm plot {running.folder}", wrap=False)
+    elif out is not None:
+        raise InvalidUsage(f"the sweep has ended, but its tables weren't saved in {out}")
     if verdicts.get("bug"):
         raise typer.Exit(BUG)
     if verdicts.get("fail"):

@@ -13,6 +13,7 @@ from __future__ import annotations
 import os
 import shlex
 from collections.abc import Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, field
 from importlib import import_module
 from pathlib import Path
@@ -23,6 +24,7 @@ import typer
 from simswarm.cli.bundles import open_bundle
 from simswarm.cli.exits import FAILED, INTERRUPTED, OK, UNDECIDED, InvalidUsage
 from simswarm.cli.live import ALLOW_PRIVILEGES, ON, check_before_run, live, live_options
+from simswarm.cli.outputs import save_run
 from simswarm.cli.progress import activity, counted_runs, simulated_time
 from simswarm.cli.run import FILE, SET, overrides, repeat_arguments
 from simswarm.cli.state import put, put_detail, put_result, put_text, say, state
@@ -31,7 +33,7 @@ from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.extras import needed_by
 from simswarm.swarm.base.errors import ScenarioError, SimswarmError, Unavailable
 from simswarm.swarm.base.words import plural
-from simswarm.userfiles import make_folder
+from simswarm.userfiles import ByProduct, check_outputs, make_folder
 
 if TYPE_CHECKING:
     from simswarm.experiments.validate.runs import RealColumn, RealRun, Sample
@@ -110,7 +112,9 @@ def validate(
     require_swarm(scenario)
     warn_of_files(scenario.origin.file_warnings)
     found = _Findings(scenario, out or DEFAULT_FOLDER)
-    make_folder(found.folder)
+    check_outputs({}, out)
+    with ByProduct("the bundles") if out is None else nullcontext():
+        make_folder(found.folder)
     asked = repeat_arguments(file, set, env, env_file)
     try:
         if bundles:
@@ -255,7 +259,7 @@ def _keep(found: _Findings, done: Run, options: LiveOptions, name: str) -> None:
     from simswarm.runner.results.bundle import Bundle
 
     load = None if options.on else round(os.getloadavg()[0] / (os.cpu_count() or 1), 1)
-    path = done.save(found.bundle(name), live=True, validation=found.mark, load=load)
+    path = save_run(done, found.bundle(name), live=True, validation=found.mark, load=load)
     found.runs.append(read_real_run(Bundle(path)))
     say(f"  {done.verdict}{f' ({done.why_undecided})' if done.why_undecided else ''}: {path}")
 
@@ -277,7 +281,8 @@ def _simulate(found: _Findings, seeds: Sequence[int] | None, workers: int | None
 
     scenario = simulated_scenario(found.scenario, found.runs)
     if found.runs:
-        found.example = play(scenario, views=True).save(found.bundle("simulated"))
+        with ByProduct("the bundle of a simulated run"):
+            found.example = play(scenario, views=True).save(found.bundle("simulated"))
     with process_pool(workers) as pool:
         for batch in (FIRST_SEEDS, MORE_SEEDS) if seeds is None else (seeds,):
             more = " more, to tell a miss from chance" if found.samples else ""

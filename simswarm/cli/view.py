@@ -13,12 +13,15 @@ import typer
 
 from simswarm.cli.bundles import open_bundle, reporting_damage
 from simswarm.cli.exits import InvalidUsage, guarded
+from simswarm.cli.outputs import save_run
 from simswarm.cli.run import SET, duration_option, perform, repeat_arguments, settings
 from simswarm.cli.state import put, put_result, say
+from simswarm.userfiles import check_outputs, is_input
 
 if TYPE_CHECKING:
     from simswarm.report.viewer import Recording
     from simswarm.runner.results.bundle import Bundle
+    from simswarm.scenario.model import Scenario
 
 
 @guarded
@@ -50,9 +53,7 @@ def view(
         raise InvalidUsage("--seed and --set change a scenario; a bundle's run is fixed")
     if save is not None and (save.is_dir() or save.suffix in (".swrun", ".yaml", ".yml")):
         raise InvalidUsage(f"--save {save}: name a file for the page, such as run.html")
-    bundles = [
-        open_bundle(name if _is_bundle(name) else str(_run(name, seed, set))) for name in names
-    ]
+    bundles = _open_runs(names, seed, set, save)
     raft = raft or any("hunt" in bundle.result for bundle in bundles)
     if raft and (other is not None or predict):
         raise InvalidUsage("the steps of Raft are shown for one run, and without --predict")
@@ -94,19 +95,38 @@ def _is_bundle(name: str) -> bool:
     return name == "last" or name.endswith(".swrun") or (Path(name).is_file() and is_zipfile(name))
 
 
-def _run(name: str, seed: int | None, set: list[str] | None) -> Path:
-    """Run a scenario, and return the path of its bundle."""
-    from simswarm.cli.show import run_command
-    from simswarm.runner.results.bundle import DEFAULT_FOLDER
+def _open_runs(
+    names: list[str], seed: int | None, set: list[str] | None, save: Path | None
+) -> list[Bundle]:
+    """Read all inputs, check the output, and only then run those inputs that are scenarios."""
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.shipped import find_scenario
 
-    scenario = load_scenario(find_scenario(name), settings(set or []), runnable=True)
+    bundles = {name: open_bundle(name) for name in names if _is_bundle(name)}
+    scenarios = {
+        name: load_scenario(find_scenario(name), settings(set or []), runnable=True)
+        for name in names
+        if name not in bundles
+    }
+    check_outputs({"--save": save})
+    for name, scenario in scenarios.items():
+        bundles[name] = _run(name, scenario, seed, set)
+    return [bundles[name] for name in names]
+
+
+def _run(name: str, scenario: Scenario, seed: int | None, set: list[str] | None) -> Bundle:
+    """Run a scenario, and return its bundle."""
+    from simswarm.cli.show import run_command
+    from simswarm.runner.results.bundle import DEFAULT_FOLDER, Bundle, bundle_name
+
     done = perform(scenario, seed, None, with_header=False)
     if done.recorded_digest is not None and done.misses_recorded_digest:
         say(f"warning: {done.recorded_digest.message}", style="yellow")
     done.command = run_command(*repeat_arguments(name, set), "--seed", done.seed)
-    return done.save(folder=DEFAULT_FOLDER)
+    path = DEFAULT_FOLDER / bundle_name(scenario.name, done.seed, done.digest)
+    if is_input(path):  # the other run on the page has the same digest
+        path = path.with_stem(f"{path.stem}-again")
+    return Bundle(save_run(done, path))
 
 
 def _read(bundle: Bundle) -> Recording:

@@ -11,7 +11,7 @@ import json
 import os
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
@@ -19,7 +19,15 @@ from typing import Any
 from simswarm import __version__
 from simswarm.swarm.base.edition import ENGINE
 from simswarm.swarm.base.errors import FailedPrecondition
-from simswarm.userfiles import appending, make_folder, read_file, remove_file, write_file
+from simswarm.userfiles import (
+    ByProduct,
+    appending,
+    make_folder,
+    read_file,
+    refuse_inputs,
+    remove_file,
+    write_file,
+)
 
 Row = dict[str, Any]
 
@@ -36,12 +44,13 @@ def short_id(parameters: Row) -> str:
 
 
 @contextmanager
-def locked_folder(folder: Path) -> Iterator[None]:
+def locked_folder(folder: Path) -> Iterator[Path]:
     """Lock a folder against other processes that write a journal; create it if needed.
 
     Raises:
         FailedPrecondition: another process uses it.
     """
+    refuse_inputs(folder)
     make_folder(folder)
     with appending(folder / "journal.lock") as file:
         try:
@@ -51,7 +60,31 @@ def locked_folder(folder: Path) -> Iterator[None]:
                 f"another simswarm is using {folder}: "
                 "wait for it, or choose another folder with --out"
             ) from None
-        yield
+        yield folder
+
+
+@contextmanager
+def default_journal_folder(
+    folder: Path, out: Path, *, fresh: bool = False
+) -> Iterator[Path | None]:
+    """Lock and yield a folder that simswarm chose; warn and yield None if it can't be written.
+
+    Args:
+        folder: The journal's folder.
+        out: As for `Journal.require_started_here`.
+        fresh: Delete an existing journal.
+
+    Raises:
+        FailedPrecondition: another process uses the folder, or its journal isn't trusted.
+    """
+    with ExitStack() as cleanup:
+        with ByProduct("the journal and other files; --out DIR names another directory") as files:
+            cleanup.enter_context(locked_folder(folder))
+            journal = Journal(folder)
+            if fresh:
+                journal.delete()
+            journal.require_started_here(out)
+        yield folder if files.is_saved else None
 
 
 def _lock(descriptor: int) -> None:
@@ -75,6 +108,7 @@ class Journal:
 
     def __init__(self, folder: Path) -> None:
         self.path = folder / "journal.ndjson"
+        self._is_writable = True
 
     def open(self, parameters: Row) -> list[Row]:
         """Start the journal, or return the rows of an existing one.
@@ -86,8 +120,11 @@ class Journal:
             FailedPrecondition: it is damaged, or was started with other parameters.
         """
         make_folder(self.path.parent)
-        if not self.path.exists():
-            self.add([parameters])
+        if not os.path.lexists(self.path):
+            # All or nothing: a torn first line would look like the journal of another scenario.
+            with ByProduct("the journal") as header:
+                write_file(self.path, json.dumps(parameters) + "\n")
+            self._is_writable = header.is_saved
             return []
         try:
             lines = self._whole_lines()
@@ -134,9 +171,11 @@ class Journal:
         remove_file(self.path)
 
     def add(self, rows: list[Row]) -> None:
-        """Append finished runs."""
-        with appending(self.path) as file:
-            file.write("".join(json.dumps(row) + "\n" for row in rows).encode())
+        """Append finished runs. After a failed write, add no more: the last line may be torn."""
+        if self._is_writable:
+            with ByProduct("the rest of the journal") as lines, appending(self.path) as file:
+                file.write("".join(json.dumps(row) + "\n" for row in rows).encode())
+            self._is_writable = lines.is_saved
 
     def _whole_lines(self) -> list[Row]:
         with appending(self.path) as file:

@@ -14,7 +14,7 @@ from io import BytesIO, StringIO, TextIOWrapper
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from simswarm.userfiles import open_file, replacing, write_file
+from simswarm.userfiles import open_file, refuse_inputs, replacing, write_file
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -32,11 +32,16 @@ class Drawing:
     figure: Figure
     columns: Sequence[str]
     rows: Iterable[Mapping[str, Cell]]
+    input_files: Sequence[Path] = ()
+    """The files that the figure was made from, which `save` refuses to overwrite."""
 
     def save(self, out: str | Path) -> tuple[Path, Path, Path]:
         """Save the figure as .png, .svg and .csv, and return the three paths."""
+        # Only these suffixes are replaced: `shop.v1` and `shop.v2` are different figures.
         out = Path(out)
-        paths = (out.with_suffix(".png"), out.with_suffix(".svg"), out.with_suffix(".csv"))
+        stem = out.with_suffix("") if out.suffix in (".png", ".svg", ".csv") else out
+        paths = (Path(f"{stem}.png"), Path(f"{stem}.svg"), Path(f"{stem}.csv"))
+        refuse_inputs(*paths, inputs=self.input_files)
         with replacing(paths[0]) as file:
             self.figure.savefig(file, format="png", dpi=144, metadata={"Software": None})
         with replacing(paths[1]) as file:

@@ -14,6 +14,7 @@ Invariants:
 
 from __future__ import annotations
 
+import dataclasses
 import warnings
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -383,11 +384,17 @@ class Cluster:
             "invariants": [invariant_json(invariant) for invariant in self._runner.invariants],
         }
         moment = self._runner.end if at is None else duration_argument(at)
-        return swarm_page(Recording(scenario, result, self.trace), at=moment, predict=predict)
+        page = swarm_page(Recording(scenario, result, self.trace), at=moment, predict=predict)
+        return dataclasses.replace(page, input_files=self._input_files)
 
     def plot(self, kind: str = "tasks") -> Drawing:
         """Return a figure of the run so far; see `Run.plot`."""
-        return self.trace.plot(kind, self.now, self._runner.scenario.cluster)
+        drawing = self.trace.plot(kind, self.now, self._runner.scenario.cluster)
+        return dataclasses.replace(drawing, input_files=self._input_files)
+
+    @property
+    def _input_files(self) -> tuple[Path, ...]:
+        return (*self._runner.scenario.origin.input_files, *self._files.paths)
 
     @property
     def file_warnings(self) -> tuple[str, ...]:

@@ -59,7 +59,11 @@ def forked(
     changed = load_changed(lock(scenario.model_copy(update=extended)), added, Path())
     warnings = {**scenario.origin.file_warnings, **changed.origin.file_warnings}
     changed._origin = replace(
-        scenario.origin, file_warnings=warnings, unused_variables={}, is_changed=True
+        scenario.origin,
+        input_files=(*scenario.origin.input_files, *changed.origin.input_files),
+        file_warnings=warnings,
+        unused_variables={},
+        is_changed=True,
     )
     for copied, known in zip(changed.events, scenario.events, strict=False):
         copied._origin = known._origin

@@ -73,7 +73,8 @@ def test_the_shop_has_its_five_findings_and_fewer_with_the_fixes(capsys):
 def test_the_report_is_the_same_with_any_number_of_processes(capsys):
     _, said = answer(capsys, *AUDIT)
     report = simswarm.audit("stack.yml", on="on.yaml", jobs=3)
-    assert report.to_json(Path(".simswarm/audit/stack")) == said
+    (folder,) = Path(".simswarm/audit").glob("stack-*")
+    assert report.to_json(folder) == said
 
 
 @pytest.mark.slow

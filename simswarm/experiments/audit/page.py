@@ -38,10 +38,15 @@ for (const finding of document.querySelectorAll("details.finding")) {
 """
 
 
-def audit_page(report: Report, folder: Path, pool: Executor) -> Page:
+def audit_page(report: Report, folder: Path | None, pool: Executor) -> Page:
     """Run the scenario of each finding again, and return the page; `folder` has the scenarios."""
     jobs = [
-        pool.submit(page_of_run, one.finding.scenario, one.finding.at, folder / one.file_name)
+        pool.submit(
+            page_of_run,
+            one.finding.scenario,
+            one.finding.at,
+            None if folder is None else folder / one.file_name,
+        )
         for one in report.entries
     ]
     sections = [
@@ -61,10 +66,10 @@ def audit_page(report: Report, folder: Path, pool: Executor) -> Page:
 """)
 
 
-def page_of_run(scenario: str, at: Instant, path: Path) -> str:
+def page_of_run(scenario: str, at: Instant, path: Path | None) -> str:
     """Run a finding's scenario in a worker, and return its page."""
     run = play(load_locked(scenario), views=True)
-    run.command = f"simswarm run {path}"
+    run.command = "simswarm audit STACK --out DIR" if path is None else f"simswarm run {path}"
     return swarm_page(run.recording(), at=at).html
 
 

@@ -111,7 +111,7 @@ class Report:
         unchecked = [f"{len(self.unchecked)} not checked"] if self.unchecked else []
         return ", ".join((*(parts or ["no findings"]), *unchecked))
 
-    def to_json(self, folder: Path = Path()) -> Json:
+    def to_json(self, folder: Path | None = Path()) -> Json:
         """Return the report as `docs/how-to/audit.md` describes it; `folder` has its scenarios."""
         return {
             "findings": [self._entry_json(entry, folder) for entry in self.entries],
@@ -121,7 +121,7 @@ class Report:
             "runs": self.runs,
         }
 
-    def _entry_json(self, entry: Entry, folder: Path) -> Json:
+    def _entry_json(self, entry: Entry, folder: Path | None) -> Json:
         finding = entry.finding
         return {
             "severity": finding.severity,
@@ -132,7 +132,7 @@ class Report:
             "message": f"{finding.message}: {finding.cause}",
             "seconds": round(finding.seconds, 1) if 0 < finding.seconds < FOR_GOOD else None,
             "guesses": list(finding.guesses),
-            "scenario": str(folder / entry.file_name),
+            "scenario": None if folder is None else str(folder / entry.file_name),
             "fix": None if entry.fix is None else self._fix_json(entry.fix),
             "advice": entry.advice or None,
             "accepted": entry.accepted or None,

@@ -32,8 +32,8 @@ def groups(entries: Iterable[Entry]) -> list[list[Entry]]:
     return list(found.values())
 
 
-def text(report: Report, folder: Path, width: int = WIDTH) -> Iterator[str]:
-    """Yield the lines of a report, wrapped to `width`; `folder` has its scenarios."""
+def text(report: Report, folder: Path | None, width: int = WIDTH) -> Iterator[str]:
+    """Yield the lines of a report, wrapped to `width`; `folder` has its saved scenarios."""
     yield from _wrapped(
         f"{report.name} · ", " · ".join(_routes(report)) or "no way in was found", width
     )
@@ -42,7 +42,8 @@ def text(report: Report, folder: Path, width: int = WIDTH) -> Iterator[str]:
     for group in groups(one for one in report.entries if not one.accepted):
         yield ""
         yield from group_lines(group, width)
-        yield f"{_INDENT}see    simswarm view {shlex.quote(str(folder / group[0].file_name))}"
+        if folder is not None:
+            yield f"{_INDENT}see    simswarm view {shlex.quote(str(folder / group[0].file_name))}"
     for group in groups(one for one in report.entries if one.accepted):
         yield ""
         names = ", ".join(" of ".join(filter(None, one.finding.key)) for one in group)
@@ -198,7 +199,7 @@ def override_file(report: Report, deploy: str, nodes: Nodes) -> str:
 
 
 def is_override_file(path: Path) -> bool:
-    """Return True if `override_file` has written a file, so that it may be written again."""
+    """Return True if `override_file` has written a file, which may have been edited since."""
     return read_text(path)[0].startswith(f"# {_HEADER}")
 
 

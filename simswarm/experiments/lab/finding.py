@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import re
 import sys
 from collections.abc import Iterator
@@ -25,7 +26,7 @@ from simswarm.experiments.lab.watching import ENDLESS
 from simswarm.report.viewer import Heading, Page, Step, protocol_page
 from simswarm.report.viewer.narrative import Transcript, narrate
 from simswarm.swarm.base.time import MILLISECOND
-from simswarm.userfiles import write_file
+from simswarm.userfiles import refuse_inputs, write_file
 
 
 @dataclass(repr=False)
@@ -129,6 +130,7 @@ class Finding:
                 *(in_words(fault, self.plan) for fault in self.plan.faults),
             ],
             code=self.as_test() if self.is_deterministic else "",
+            input_files=source_files(self.subject),
         )
         unrecorded = Step(self.outcome.at, "", "the steps of this run weren't recorded", fault=True)
         steps, opening = self.transcript.steps or [unrecorded], self.transcript.violating_step
@@ -173,8 +175,17 @@ class Finding:
             module = module or self.subject.node.__module__
             module = Path(sys.argv[0]).stem if module == "__main__" else module
             text = f"from {module} import {name}\n{text}"
+        refuse_inputs(Path(path), inputs=source_files(self.subject))
         write_file(Path(path), text)
         return Path(path)
+
+
+def source_files(subject: Subject) -> list[Path]:
+    """Return the files of the code under test, which a saved page or test must not overwrite."""
+    node = subject.node
+    modules = map(inspect.getmodule, node.__mro__ if isinstance(node, type) else [node])
+    files = [getattr(module, "__file__", None) for module in modules]
+    return [Path(file) for file in (*files, *getattr(node, "lab_files", ())) if file]
 
 
 def _describe_settings(plan: Plan, subject: Subject) -> str:

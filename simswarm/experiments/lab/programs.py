@@ -60,6 +60,11 @@ class Program:
         self._processes: dict[str, ChildProcess] = {}
         weakref.finalize(self, _close_all, self._processes)
 
+    @property
+    def lab_files(self) -> Sequence[str]:
+        """The words of the command, any of which may name an input file."""
+        return self._command
+
     def __call__(self, setup: Setup) -> ProgramNode:
         processes = self._processes
         process = processes.pop(_SPARE, None)

@@ -22,8 +22,10 @@ from simswarm.scenario.grammar import quantities
 from simswarm.scenario.loading.load import load_changed
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Scenario
+from simswarm.userfiles import protecting_inputs
 
 
+@protecting_inputs()
 def sweep(
     source: str | Path | Scenario,
     seeds: int | str | Iterable[int] | None = None,
@@ -53,6 +55,7 @@ def sweep(
         ScenarioError: the scenario, a value of the grid or a measure is wrong.
         ValueError: the seeds are wrong, or a path of the grid has no list of values.
         FailedPrecondition: `out` holds another sweep.
+        OSError: `out` can't be created, or the sweep would overwrite an input file there.
     """
     if jobs is not None and jobs < 1:
         raise ValueError(f"jobs: expected at least 1, found {jobs}")

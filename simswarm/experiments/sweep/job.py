@@ -26,7 +26,7 @@ from simswarm.scenario.model import Scenario
 from simswarm.scenario.text.settings import parse_setting
 from simswarm.swarm.base.errors import ScenarioError, SimswarmError
 from simswarm.swarm.base.values import Value
-from simswarm.userfiles import make_subfolder
+from simswarm.userfiles import ByProduct, make_subfolder
 
 BUG = "bug"
 FIGURES = ("verdict", "digest", "simulated_seconds", "events")
@@ -91,8 +91,9 @@ def run_job(job: Job) -> list[Row]:
 def save_bundle(job: Job, seed: int, folder: Path) -> None:
     """Repeat a run with all records, and save its bundle."""
     scenario = cell_scenario(job.text, job.cell, job.base)
-    make_subfolder(folder.parent, folder.name)
-    play(scenario, seed=seed, views=True).save(folder / f"cell{job.number}-seed{seed}.swrun")
+    with ByProduct("the bundle of a failed run"):
+        make_subfolder(folder.parent, folder.name)
+        play(scenario, seed=seed, views=True).save(folder / f"cell{job.number}-seed{seed}.swrun")
 
 
 # ── the grid ─────────────────────────────────────────────────────────────────────────────────

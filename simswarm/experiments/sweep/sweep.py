@@ -46,12 +46,13 @@ from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.expect import expectation_names
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.values import Value
-from simswarm.userfiles import replacing, write_file
+from simswarm.userfiles import ByProduct, refuse_inputs, replacing, write_file
 
 SEEDS_PER_JOB = 4
 WAITING_JOBS = 4
 """Jobs submitted to the executor beyond those that its workers are doing."""
 FAILURES_KEPT = 20
+FILES = ("journal.ndjson", "runs.csv", "runs.parquet", "summary.csv", "scenario.lock.yaml")
 COLUMNS = ("cell", "seed", "verdict", "simulated_seconds", "events", "digest", "error")
 """Columns that the table of runs always has."""
 
@@ -170,17 +171,22 @@ def _measures(scenario: Scenario, asked: Sequence[str] | None) -> tuple[str, ...
 class Sweep:
     """A sweep in its folder, with finished and remaining runs."""
 
-    def __init__(self, plan: Plan, folder: Path) -> None:
-        """Continue the sweep in this folder, if there is one.
+    def __init__(self, plan: Plan, folder: Path, *, saves: bool = True) -> None:
+        """Continue the sweep in this folder, if there is one. Without `saves`, use no files.
 
         Raises:
             FailedPrecondition: the folder contains another sweep.
+            OSError: a file of the sweep would overwrite an input file.
         """
+        outputs = [*(folder / name for name in FILES), *folder.glob("failures/*.swrun")]
+        refuse_inputs(*outputs, inputs=plan.scenario.origin.input_files)
+        self.saves = saves
         self.plan = plan
         self.folder = folder
         self._journal = Journal(folder)
         wanted = {(cell, seed) for cell in range(len(plan.cells)) for seed in plan.seeds}
-        found = {(row["cell"], row["seed"]): row for row in self._journal.open(plan.parameters)}
+        earlier = self._journal.open(plan.parameters) if saves else []
+        found = {(row["cell"], row["seed"]): row for row in earlier}
         self.rows = [row for run, row in found.items() if run in wanted]
         self.not_passed = sum(row["verdict"] != "pass" for row in self.rows)
 
@@ -216,12 +222,13 @@ class Sweep:
             finished, _ = wait(running, return_when=FIRST_COMPLETED)
             for future in [future for future in running if future in finished]:
                 job, rows = running.pop(future), result_of(future)
-                self._journal.add(rows)
+                if self.saves:
+                    self._journal.add(rows)
                 self.rows += rows
                 self.not_passed += sum(row["verdict"] != "pass" for row in rows)
                 if on_rows is not None:
                     on_rows(rows)
-                if remote:
+                if remote and self.saves:
                     self._keep_failures(job, rows)
 
     def _keep_failures(self, job: Job, rows: Sequence[Row]) -> None:
@@ -235,7 +242,7 @@ class Sweep:
     def _jobs(self, workers: int, remote: bool) -> Iterator[Job]:
         done = {(row["cell"], row["seed"]) for row in self.rows}
         for job in self.plan.jobs(workers, done):
-            keeps = not remote and self.not_passed < FAILURES_KEPT
+            keeps = self.saves and not remote and self.not_passed < FAILURES_KEPT
             yield replace(job, failures=str(self.folder / "failures")) if keeps else job
 
     def summary(self) -> list[CellSummary]:
@@ -247,7 +254,13 @@ class Sweep:
         return guesses_of(self.table())
 
     def write(self) -> list[Path]:
-        """Write the tables, sorted by cell and seed, and return their paths."""
+        """Write the tables, sorted by cell and seed, and return their paths; none on a failure."""
+        if self.saves:
+            with ByProduct("the sweep's tables"):
+                return self._write_tables()
+        return []
+
+    def _write_tables(self) -> list[Path]:
         table = self.table()
         runs, summary = self.folder / "runs.csv", self.folder / "summary.csv"
         write_csv(runs, self._columns(), table)

@@ -194,7 +194,9 @@ class Table:
         if failed := int(np.sum(self["verdict"] == "bug")):
             title += f" (without {plural(failed, 'run')} in which simswarm failed)"
         if kind == "ecdf" or (kind is None and by is None):
-            return ecdf(title, unit, self.samples(measure, [by] if by else self.grid), limits)
+            return self._protect_inputs(
+                ecdf(title, unit, self.samples(measure, [by] if by else self.grid), limits)
+            )
         if kind not in (None, "band"):
             raise ValueError(_unknown("kind", kind, ("band", "ecdf")))
         if by is None:
@@ -203,7 +205,11 @@ class Table:
         curves = {
             words: _curve(rows, by, measure) for words, rows in _groups(self._rows, others).items()
         }
-        return band(title, by, unit, curves, limits)
+        return self._protect_inputs(band(title, by, unit, curves, limits))
+
+    def _protect_inputs(self, drawing: Drawing) -> Drawing:
+        files = () if self._scenario is None else self._scenario.origin.input_files
+        return replace(drawing, input_files=files)
 
     def __repr__(self) -> str:
         lines = [f"{self.name}: {plural(len(self), 'run')}"]

@@ -138,7 +138,10 @@ class ScenarioItem(pytest.Item):
             folder = runs_folder(self.config)
             stem = self.path.name.removesuffix(".swarm.yaml")
             digest = self.run.digest.rsplit(":", 1)[-1][:6]
-            bundle = save_bundle(self.run, folder / f"{stem}-{self.run.seed}-{digest}.swrun")
+            try:
+                bundle = save_bundle(self.run, folder / f"{stem}-{self.run.seed}-{digest}.swrun")
+            except OSError as error:  # not `ByProduct`: pytest may turn warnings into errors
+                warnings.append(f"the run can't be saved: {error}")
         return SavedRun(self.path, bundle, command, warnings=warnings).lines()
 
 

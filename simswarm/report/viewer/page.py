@@ -20,7 +20,7 @@ from pathlib import Path
 from simswarm.scenario.guesses import guess_lines
 from simswarm.swarm.base.printable import printable
 from simswarm.swarm.base.words import plural
-from simswarm.userfiles import write_file
+from simswarm.userfiles import refuse_inputs, write_file
 
 _FOLDER = Path(__file__).parent
 
@@ -55,6 +55,8 @@ class Heading:
     """A Python test that repeats the run, where no command does."""
     guesses: Sequence[str] = ()
     """As in a result's `guessed_inputs`."""
+    input_files: Sequence[Path] = ()
+    """The files that the run was made from. They aren't shown."""
 
 
 @dataclass(frozen=True, repr=False)
@@ -62,10 +64,13 @@ class Page:
     """A complete HTML document. A notebook shows it in the cell."""
 
     html: str
+    input_files: Sequence[Path] = ()
+    """The files that the page was made from, which `save` refuses to overwrite."""
 
     def save(self, path: str | Path) -> Path:
         """Write the page to a file, and return its path."""
         path = Path(path)
+        refuse_inputs(path, inputs=self.input_files)
         write_file(path, self.html.encode(errors="replace"))
         return path
 
@@ -87,7 +92,7 @@ def make_page(
     script, style, policy = _read("page.js"), _read("page.css"), content_policy()
     payload = json.dumps(data, separators=(",", ":"), allow_nan=False).replace("<", "\\u003c")
     title = " and ".join(heading.name for heading in headings)
-    return Page(f"""{html_head(title, policy, style)}
+    html = f"""{html_head(title, policy, style)}
 <body>
 <header>{"".join(map(_heading, headings))}</header>
 <noscript><p>Allow scripts to move through this run.</p>{_items(map(html_text, plain))}</noscript>
@@ -98,7 +103,8 @@ def make_page(
 <script>{script}</script>
 </body>
 </html>
-""")
+"""
+    return Page(html, [file for heading in headings for file in heading.input_files])
 
 
 def html_head(title: str, policy: str, style: str) -> str:

@@ -64,6 +64,7 @@ class Recording:
             checks=checks,
             notes=[*traffic, *result.get("warnings", ())],
             guesses=model.get("guessed_inputs", ()),
+            input_files=scenario.origin.input_files,
         )
 
     def _checks(self) -> list[Check]:

@@ -13,7 +13,7 @@ import shlex
 import sys
 import warnings
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeAlias
@@ -33,6 +33,7 @@ from simswarm.swarm.base.errors import InvalidSpec, PrivateFileWarning
 from simswarm.swarm.base.time import Duration, Span, duration_argument
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.words import plural
+from simswarm.userfiles import refuse_inputs
 from simswarm.worlds.sim.digest import Checkpoint
 
 if TYPE_CHECKING:
@@ -191,7 +192,8 @@ class Run:
 
     def plot(self, kind: str = "tasks") -> Drawing:
         """Return a figure as `simswarm plot` draws it: `tasks`, `roles`, `requests`, …"""
-        return self.trace.plot(kind, self.result["simulated_seconds"], self.scenario.cluster)
+        drawing = self.trace.plot(kind, self.result["simulated_seconds"], self.scenario.cluster)
+        return replace(drawing, input_files=self.scenario.origin.input_files)
 
     def recording(self) -> Recording:
         """Return the data that pages are made from."""
@@ -234,11 +236,14 @@ class Run:
             path: The bundle's file; else its name is made of scenario, seed and digest.
             folder: The folder of the file, if `path` is not given.
             meta: Further options of the run, for `meta.json`.
+
+        Raises:
+            OSError: the file can't be written, or is one of the scenario's input files.
         """
         warn_of_private_files(self.scenario.origin.file_warnings)
         name = bundle_name(self.scenario.name, self.seed, self.digest)
         path = (folder or Path()) / name if path is None else Path(path)
-        self.result["bundle"] = str(path)
+        refuse_inputs(path, inputs=self.scenario.origin.input_files)
         if self.scenario.hunt is not None:
             meta["hunt"] = True
         if self.command:
@@ -251,9 +256,10 @@ class Run:
             lock=self.lock(),
             records=self.records,
             views=self.views,
-            result=self.result,
+            result=self.result | {"bundle": str(path)},
             meta={**known, **meta},
         )
+        self.result["bundle"] = str(path)
         return path
 
 

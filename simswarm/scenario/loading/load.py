@@ -293,6 +293,7 @@ class _Loader:
         origin = replace(
             scenario.origin,
             named_files=tuple(self._named.names),
+            input_files=tuple(self._named.paths),
             file_warnings=self._named.warnings,
             is_changed=bool(settings),
             assumes=assumes and scenario.hunt is None,

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Self
 
 from pydantic import PrivateAttr
@@ -22,6 +23,8 @@ class Origin:
     """The text of a hunt, for the places of errors that only the hunter can find."""
     named_files: tuple[str, ...] = field(default=(), compare=False)
     """The names of the files that it refers to."""
+    input_files: tuple[Path, ...] = field(default=(), compare=False, repr=False)
+    """The absolute paths of its own file and of those files. Saving never overwrites them."""
     file_warnings: Mapping[str, str] = field(default_factory=dict, compare=False)
     """Warnings of private files, each with the file's name."""
     unused_variables: Mapping[str, Variable] = field(

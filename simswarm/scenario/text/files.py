@@ -106,6 +106,8 @@ class NamedFiles:
         self.folder, self._scenario = folder, scenario
         self.names: list[str] = []
         """The names of all files that were asked for, read or not."""
+        self.paths: list[FilePath] = [] if scenario is None else [scenario.absolute()]
+        """The absolute paths of the scenario and of the files that were read."""
         self.warnings: dict[str, str] = {}
         """Warnings of private files, each with the file's name as it was written."""
         self._secrets: set[FilePath] = set()
@@ -137,6 +139,7 @@ class NamedFiles:
                 content = stream.read(max_bytes)
         except ValueError:  # a NUL in the name
             raise OSError(errno.EINVAL, "Invalid argument") from None
+        self.paths.append(path.absolute())
         why = _why_foreign(path, self.folder)
         if not why and kept != "fingerprint":  # the file of a secret is meant to be private
             why = self._why_private(path, self.folder, content)

@@ -16,7 +16,7 @@ from simswarm.experiments.lab.grading.stages import Stage
 from simswarm.experiments.lab.report import Report
 from simswarm.experiments.lab.search import hunt
 from simswarm.experiments.lab.vocabulary import MakeNode
-from simswarm.userfiles import remove_file
+from simswarm.userfiles import ByProduct, remove_file
 
 SHRINK_BUDGET = 20
 """Runs for shrinking a failing plan. Students can shrink it further with `lab.shrink`."""
@@ -54,7 +54,9 @@ class Grade:
         output, extra = str(self.report)[:MAX_OUTPUT], {}
         remove_file(page)
         if self.report.findings:
-            extra = {"invariant": self.report.invariant, "page": self.report.save_page(page).name}
+            extra = {"invariant": self.report.invariant}
+            with ByProduct("the counterexample's page"):
+                extra["page"] = self.report.save_page(page).name
         elif self.failure:
             output = f"{self.failure}\n{output}"
         return {

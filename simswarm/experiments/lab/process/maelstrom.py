@@ -81,6 +81,11 @@ class Maelstrom:
         words += [f"extensions={self.extensions}"] if self.extensions else []
         return f"lab.maelstrom({', '.join(words)})"
 
+    @property
+    def lab_files(self) -> tuple[str, ...]:
+        """The words of the command, any of which may name an input file."""
+        return (self.script, *self.arguments)
+
     def lab_group(self, world: World, plan: Plan) -> MachineGroup:
         """Return the machines of one run; only the lab calls this."""
         if APPEND in plan.ops or plan.retry:
