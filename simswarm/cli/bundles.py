@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from simswarm.cli.exits import InvalidUsage
+from simswarm.cli.state import warn
 
 if TYPE_CHECKING:
     from simswarm.runner.results.bundle import Bundle
@@ -20,14 +21,23 @@ BUNDLE = Annotated[str, typer.Argument(help="A run bundle; 'last': the newest.")
 
 def open_bundle(text: str) -> Bundle:
     """Open a bundle by its path, by its name in the default folder, or the newest one (`last`)."""
-    from simswarm.runner.results.bundle import DEFAULT_FOLDER, Bundle
+    from simswarm.runner.results.bundle import DEFAULT_FOLDER
 
     path = Path(text)
     if text == "last":
         return newest(1)[0]
     if not path.exists() and (DEFAULT_FOLDER / text).exists():
         path = DEFAULT_FOLDER / text
-    return Bundle(path)
+    return _open_and_check(path)
+
+
+def _open_and_check(path: Path) -> Bundle:
+    from simswarm.runner.results.bundle import Bundle
+
+    bundle = Bundle(path)
+    if problem := bundle.integrity_problem:
+        warn(f"warning: {path}: {problem}")
+    return bundle
 
 
 @contextmanager
@@ -42,10 +52,10 @@ def reporting_damage(*bundles: Bundle) -> Iterator[None]:
 
 def newest(count: int) -> list[Bundle]:
     """Return the newest bundles of the default folder, oldest first."""
-    from simswarm.runner.results.bundle import DEFAULT_FOLDER, SUFFIX, Bundle
+    from simswarm.runner.results.bundle import DEFAULT_FOLDER, SUFFIX
 
     paths = sorted(DEFAULT_FOLDER.glob(f"*{SUFFIX}"), key=lambda path: path.stat().st_mtime_ns)
     if len(paths) < count:
         found = "is only 1 bundle" if len(paths) == 1 else f"are only {len(paths)} bundles"
         raise InvalidUsage(f"there {found} in {DEFAULT_FOLDER}")
-    return [Bundle(path) for path in paths[-count:]]
+    return [_open_and_check(path) for path in paths[-count:]]

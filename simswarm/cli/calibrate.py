@@ -49,6 +49,8 @@ def calibrate(
     check_outputs({"--out": out})
     runs = [read_real_run(bundle) for bundle in opened]
     scenario = load_locked(opened[0].lock)
+    for bundle in opened[1:]:
+        _require_same_swarm(bundle, scenario, opened[0].path)
     with activity("measuring"):
         found = calibration.calibrate(scenario, runs)
     path = out if found.changes else None
@@ -67,6 +69,23 @@ def calibrate(
     elif found.changes:
         put_detail("\n--out FILE writes a copy of the scenario with these settings")
     raise typer.Exit(OK if found.changes else UNDECIDED)
+
+
+def _require_same_swarm(bundle: Bundle, scenario: Scenario, source: Path) -> None:
+    """Refuse to mix the times of different stacks or clusters. Their timelines may differ."""
+    from simswarm.experiments.compare.scenarios import compare_scenarios
+    from simswarm.runner.results.changes import list_changes
+
+    settings = [
+        change.describe(bundle.path.name, source.name)
+        for change in compare_scenarios(bundle, scenario).settings
+        if change.path[0] not in ("events", "nemesis", "expect", "until")
+    ]
+    if settings:
+        raise InvalidUsage(
+            f"{bundle.path} and {source} are runs of different scenarios; calibrate them "
+            f"separately\n{list_changes(settings)}"
+        )
 
 
 def _last() -> list[Bundle]:

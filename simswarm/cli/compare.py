@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from simswarm.cli.bundles import open_bundle
+from simswarm.cli.bundles import open_bundle, reporting_damage
 from simswarm.cli.exits import FAILED, OK, UNDECIDED, InvalidUsage, guarded
 from simswarm.cli.state import put, put_result, put_text, say, state
 from simswarm.cli.sweep import JOBS, read_seeds
@@ -40,6 +40,7 @@ def compare(
     """
     from simswarm.experiments.compare import judging, sides
     from simswarm.experiments.compare.phases import shared_steps
+    from simswarm.runner.results.changes import list_changes
 
     recorded, result = sides.open_reference(reference)
     path = Path(bundle)
@@ -47,16 +48,39 @@ def compare(
     if side.given is not None:
         shared_steps(recorded, [side.given])  # fail early if the runs had different steps
     real = [one for one in (side.result, result) if one is not None and "live" in one]
+    settings = _find_other_settings(reference, side) if real and result is not None else []
     if real:
         side = _as_it_ran(side, real[0], recorded)
     simulated = _simulate_seeds(side, read_seeds(seeds), workers)
     comparison = judging.compare(recorded, simulated, side.given)
     lost = "; ".join(str(one["live"]["undecided"]) for one in real if "undecided" in one["live"])
     answer = {"reference": str(reference), "compared": bundle, **comparison.to_json()}
-    if lost:
-        answer |= {"same": None, "undecided": lost}
-    put_result(answer, lambda: _show(reference.name, side, comparison, lost))
-    raise typer.Exit(UNDECIDED if lost else OK if comparison.same else FAILED)
+    doubt = f"a real run wasn't observed to its end: {lost}" if lost else None
+    if settings:
+        put_text(f"settings that differ\n{list_changes(settings)}")
+        answer["other_settings"] = settings
+        if comparison.same:
+            doubt = doubt or "the facts agree, but the scenarios differ"
+    if doubt:
+        answer |= {"same": None, "undecided": lost or doubt}
+    put_result(answer, lambda: _show(reference.name, side, comparison, doubt))
+    raise typer.Exit(UNDECIDED if doubt else OK if comparison.same else FAILED)
+
+
+def _find_other_settings(reference: Path, side: ComparedRun) -> list[str]:
+    """Describe how the scenarios of the two sides differ, apart from their expectations."""
+    from simswarm.experiments.compare.scenarios import compare_scenarios
+    from simswarm.runner.results.bundle import Bundle
+    from simswarm.scenario.loading.load import load_locked
+
+    bundle = Bundle(reference)
+    with reporting_damage(bundle):
+        changes = compare_scenarios(bundle, load_locked(side.lock))
+    return [
+        change.describe(reference.name, side.name)
+        for change in changes.settings
+        if change.path[0] != "expect"
+    ]
 
 
 def _as_it_ran(side: ComparedRun, result: Json, recorded: list[History]) -> ComparedRun:
@@ -84,7 +108,7 @@ def _simulate_seeds(
         return sample(side.lock, chosen, pool)
 
 
-def _show(reference: str, side: ComparedRun, comparison: Comparison, lost: str) -> None:
+def _show(reference: str, side: ComparedRun, comparison: Comparison, doubt: str | None) -> None:
     from simswarm.experiments.compare.showing import headline, lines, summary
 
     first, second = comparison.sources
@@ -94,7 +118,7 @@ def _show(reference: str, side: ComparedRun, comparison: Comparison, lost: str) 
     put_text(f"{reference}, {runs}; {side.name}, {played}")
     for line in lines(comparison, everything=state.verbose):
         put(line)
-    if lost:
-        put_text(f"UNDECIDED  a real run wasn't observed to its end: {lost}")
+    if doubt:
+        put_text(f"UNDECIDED  {doubt}")
     else:
         put_text(f"{headline(comparison)}  {summary(comparison)}")

@@ -38,7 +38,9 @@ def _print(found: dict[str, Any]) -> None:
         put(f"identical: digest {found['digests'][0]}")
         return
     first = found["first_difference"]
-    if first is None:
+    if first is None and found["digests"][0] == found["digests"][1]:
+        put("the traces and digests are equal; other parts of the bundles differ")
+    elif first is None:
         put("the traces are equal; the runs differ in steps that traces don't record")
     else:
         put(f"first difference   {first['t']:.3f} s   record {first['record']}")

@@ -468,7 +468,8 @@ def run(
     again += ["--on", on] if on else []
     again += [] if swarm == "simswarm" else ["--swarm", swarm]
     again += ["--allow-privileges"] if allow_privileges else []
-    arguments = repeat_arguments(file, set, env, env_file)
+    ending = [] if until is None else [f"until={until}"]  # `validate` has no --until
+    arguments = repeat_arguments(file, [*(set or ()), *ending], env, env_file)
     try:
         with simulated_time("ran") as progress:
             done = play_live(scenario, folder, options, say, until=end, progress=progress)

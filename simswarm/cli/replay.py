@@ -9,7 +9,7 @@ import typer
 from simswarm.cli.bundles import BUNDLE, open_bundle
 from simswarm.cli.exits import NOT_DETERMINISTIC, OK, InvalidUsage, guarded
 from simswarm.cli.run import duration_option, exit_code, perform
-from simswarm.cli.state import put, put_detail, put_json, say, state
+from simswarm.cli.state import put, put_detail, put_json, say, state, warn
 
 if TYPE_CHECKING:
     from simswarm.runner.results.bundle import Bundle
@@ -21,7 +21,8 @@ def replay(
     bundle: BUNDLE,
     to: Annotated[str | None, typer.Option(help="Stop here and show the state.")] = None,
     verify: Annotated[
-        bool, typer.Option("--verify", help="Compare digests; name the first difference.")
+        bool,
+        typer.Option("--verify", help="Check the bundle's trace and result against the replay."),
     ] = False,
 ) -> None:
     """Run a bundle's scenario again."""
@@ -30,6 +31,8 @@ def replay(
 
     opened = open_bundle(bundle)
     _warn(opened)
+    if "live" in opened.result:
+        warn("warning: a real run can't be repeated; this simulates its scenario")
     if to is not None:
         _show_state(load_locked(opened.lock), duration_option(to, "--to"))
         raise typer.Exit(OK)
@@ -45,6 +48,8 @@ def replay(
     if verify:
         raise typer.Exit(_compare(opened, done))
     _tell(done)
+    if (stored := opened.result.get("verdict")) != done.verdict:
+        warn(f"warning: the bundle's verdict is {stored!r}; --verify lists the differences")
     done.result["bundle"] = str(opened.path)
     show.json_result(done)
     raise typer.Exit(exit_code(done))
@@ -69,34 +74,27 @@ def _warn(opened: Bundle) -> None:
 
 
 def _compare(opened: Bundle, done: Run) -> int:
-    """Compare a run with the recorded one, print the first record that differs, and return the exit
-    code."""
+    """Compare a replay with its bundle, print the differences, and return the exit code."""
+    from simswarm.runner.results.changes import list_changes
+    from simswarm.runner.results.verification import verify_bundle
+
     expected = opened.result.get("digest")
-    same = expected == done.digest
+    differences = verify_bundle(opened, done)
+    same = not differences
     answer: dict[str, Any] = {"identical": same, "digests": [expected, done.digest]}
     if not same:
-        answer["first_difference"] = _first_difference(opened, done)
+        answer |= {"first_difference": differences[0], "differences": differences}
     if state.format != "text":
         put_json(answer)
     elif same:
         put(f"identical: {done.result['events']} events, digest {done.digest}")
     else:
-        put(f"different: {expected} became {done.digest}")
-        put(f"  first difference: {answer['first_difference']}")
+        put(f"different: the replay doesn't confirm {opened.path}")
+        put(list_changes(differences))
     if done.recorded_digest is not None and done.misses_recorded_digest:
         put_detail(done.recorded_digest.message)
         return NOT_DETERMINISTIC
     return OK if same else NOT_DETERMINISTIC
-
-
-def _first_difference(opened: Bundle, done: Run) -> str:
-    ours = iter(done.records)
-    for number, line in enumerate(opened.lines(), 1):
-        record = next(ours, None)
-        if record is None or record.line() != line:
-            here = "(no more records)" if record is None else record.line().decode()
-            return f"record {number}: {line.decode()} became {here}"
-    return "the traces are equal; the runs differ in steps that traces don't record"
 
 
 def _show_state(scenario: Any, to: int) -> None:

@@ -14,7 +14,7 @@ import os
 import shlex
 from collections.abc import Sequence
 from contextlib import nullcontext
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
@@ -141,20 +141,27 @@ def _read_columns(text: str) -> list[str]:
 
 
 def _saved_runs(names: Sequence[str], wanted: Sequence[str], scenario: Scenario) -> list[RealRun]:
-    """Read the bundles of the wanted columns, and check that they have the scenario's events."""
-    from simswarm.experiments.validate.runs import are_same_events, read_real_run
-    from simswarm.runner.faults import expand
-    from simswarm.scenario.loading.load import load_locked
+    """Read the bundles of the wanted columns, and compare their scenarios with the given one."""
+    from simswarm.experiments.compare.scenarios import compare_scenarios
+    from simswarm.experiments.validate.runs import read_real_run
+    from simswarm.runner.results.changes import list_changes
 
     found = []
     for bundle in map(open_bundle, dict.fromkeys(names)):
-        run = read_real_run(bundle)
-        own, played = expand(scenario, run.result["seed"]), load_locked(bundle.lock)
-        if not are_same_events(own.events, played.events):
-            raise InvalidUsage(f"{bundle.path} is a run of a scenario with other events")
-        if own.expect != played.expect:
-            raise InvalidUsage(f"{bundle.path} was judged by other expectations: run it again")
-        found.append(run)
+        run, changes = read_real_run(bundle), compare_scenarios(bundle, scenario)
+        sources = bundle.path.name, "the scenario"
+        settings = tuple(change.describe(*sources) for change in changes.settings)
+        for key, noun in (("events", "events"), ("expect", "expectations")):
+            if any(change.path[0] == key for change in changes.settings):
+                raise InvalidUsage(
+                    f"{bundle.path} is a run of a scenario with other {noun}; leave out --bundle "
+                    f"to run this scenario\n{list_changes(settings)}"
+                )
+        if estimates := [change.describe(*sources) for change in changes.estimates]:
+            say(
+                f"the simulation uses the scenario's estimates of times:\n{list_changes(estimates)}"
+            )
+        found.append(replace(run, other_settings=settings))
     return [run for run in found if run.column in wanted]
 
 
@@ -305,6 +312,7 @@ def _report(
     found: _Findings, validation: Validation, asked: Sequence[str], *, is_interrupted: bool
 ) -> None:
     from simswarm.experiments.validate.showing import lines, verdict
+    from simswarm.runner.results.changes import list_changes
 
     def show() -> None:
         put("")
@@ -315,6 +323,8 @@ def _report(
             put_text(f"the column {column} was refused: {why}")
         for column, why in found.failures.items():
             put_text(f"a run of the column {column} didn't start: {why}")
+        if validation.other_settings:
+            put_text(f"settings that differ\n{list_changes(validation.other_settings)}")
         put_text("UNDECIDED  interrupted" if is_interrupted else verdict(validation))
 
     answer = validation.to_json() | {"refused": found.refused, "not_started": found.failures}

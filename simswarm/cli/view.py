@@ -134,7 +134,13 @@ def _read(bundle: Bundle) -> Recording:
     from simswarm.scenario.loading.load import load_locked
 
     with reporting_damage(bundle):
-        return Recording(load_locked(bundle.lock), bundle.result, bundle.trace(), _command(bundle))
+        result = bundle.result
+        if problem := bundle.integrity_problem:
+            # The page is passed on without the warning that the terminal shows.
+            message = f"{problem}, so the stored verdicts aren't shown"
+            doubt = {"name": "bundle", "verdict": "undecided", "message": message, "at": None}
+            result |= {"verdict": "undecided", "expectations": [doubt], "invariants": []}
+        return Recording(load_locked(bundle.lock), result, bundle.trace(), _command(bundle))
 
 
 def _command(bundle: Bundle) -> str:

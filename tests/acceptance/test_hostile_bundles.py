@@ -41,6 +41,7 @@ def good(tmp_path_factory):
 def codes(good, tmp_path, monkeypatch, capsys):
     """Return a function that gives a damaged bundle to commands and returns their exit codes."""
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(Bundle, "edited_parts", ())  # An attacker can compute new checksums.
 
     def found(data=None, only=COMMANDS, **parts):
         path = tmp_path / "other.swrun"

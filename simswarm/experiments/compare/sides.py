@@ -93,8 +93,10 @@ def of_bundle(bundle: Bundle) -> History:
     """Read the history of the run in a bundle.
 
     Raises:
-        ScenarioError: the bundle is damaged.
+        ScenarioError: the bundle is damaged, or was edited.
     """
+    if problem := bundle.integrity_problem:
+        raise ScenarioError(f"{bundle.path} can't be used as evidence: {problem}; repeat the run")
     scenario = load_locked(bundle.lock)
     require_swarm(scenario)
     try:

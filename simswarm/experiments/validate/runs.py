@@ -17,10 +17,7 @@ from simswarm.runner.expectations.checker import Verdict
 from simswarm.runner.results.bundle import Bundle, BundleError
 from simswarm.runner.results.result import Json
 from simswarm.runner.runner import play
-from simswarm.runner.state.targets import is_random
-from simswarm.scenario.grammar.targets import Target
 from simswarm.scenario.loading.load import load_locked
-from simswarm.scenario.model.event import Event
 from simswarm.scenario.model.images import plain_name
 
 RealColumn = Literal["live", "docker"]
@@ -75,6 +72,8 @@ class RealRun:
     lost_trips: int = 0
     load: float = 0.0
     """The machine's load average per CPU at the end of the run; 0 if it isn't known."""
+    other_settings: tuple[str, ...] = ()
+    """The differences between the scenario that it ran and the one that is validated."""
 
     @property
     def is_overloaded(self) -> bool:
@@ -104,26 +103,6 @@ def read_real_run(bundle: Bundle) -> RealRun:
         return _real_run(bundle, history)
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
         raise BundleError(f"{bundle.path}: a part is damaged ({error!r})") from None
-
-
-def are_same_events(own: Sequence[Event], played: Sequence[Event]) -> bool:
-    """True if a run's events have a scenario's times, actions and nodes; settings may differ."""
-    return len(own) == len(played) and all(map(_is_same_event, own, played))
-
-
-def _is_same_event(own: Event, played: Event) -> bool:
-    if (own.verb, own.trigger, own.undo_after) != (played.verb, played.trigger, played.undo_after):
-        return False
-    # A run has the nodes that it drew in place of random ones.
-    wanted, found = _targets(own), _targets(played)
-    return len(wanted) == len(found) and all(
-        one == other or is_random(one) for one, other in zip(wanted, found, strict=True)
-    )
-
-
-def _targets(event: Event) -> list[Sequence[Target]]:
-    single = [getattr(event.action, key, None) or () for key in ("node", "source", "target")]
-    return [*single, *(getattr(event.action, "groups", None) or ())]
 
 
 def _real_run(bundle: Bundle, history: History) -> RealRun:

@@ -48,6 +48,8 @@ def verdict(validation: Validation) -> str:
         counts += f"; {plural(deciding, 'fact')} not predicted"
     if doubtful := sum(bool(fact.doubt) for fact in validation.differences):
         counts += f"; {plural(doubtful, 'timer')} missed, but not judged"
+    if validation.other_settings:
+        counts = f"a real run had a different scenario ({counts})"
     word = {True: "PREDICTED", False: "NOT PREDICTED", None: "UNDECIDED"}[validation.predicted]
     return f"{word}  {counts}"
 

@@ -42,10 +42,15 @@ class Validation:
         found = [one.predicted for one in self.expectations]
         if False in found or any(fact.decides for fact in self.differences):
             return False
-        if any(fact.doubt for fact in self.differences):
+        if self.other_settings or any(fact.doubt for fact in self.differences):
             return None
         cells = (cell for one in self.expectations for cell in one.real.values())
         return True if True in found and not any(cell.is_doubtful for cell in cells) else None
+
+    @property
+    def other_settings(self) -> list[str]:
+        """The settings that the real runs didn't have. Agreement with such runs proves nothing."""
+        return [setting for run in self.runs for setting in run.other_settings]
 
     @property
     def engine_versions(self) -> list[str]:
@@ -73,6 +78,7 @@ class Validation:
             "engine_version": next(iter(self.engine_versions), None),
             "stand_ins": self.stand_ins,
             "facts": [asdict(fact) for fact in self.differences],
+            "other_settings": self.other_settings,
             "reasons": list(self.reasons),
             "score": {name: asdict(score) for name, score in scored.items()},
         }

@@ -5,7 +5,7 @@ nothing executable.
     trace.ndjson.gz      the trace, one JSON object a line
     views/               summaries of state every so often, for seeking
     result.json          the result
-    meta.json            versions, digests, and what the run was asked to do
+    meta.json            versions, digests, checksums, and what the run was asked to do
 
 Invariants:
     I1. Equal runs give equal files, except `result.json` and `meta.json`, which hold the timing.
@@ -24,6 +24,8 @@ import struct
 import zipfile
 import zlib
 from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
+from hashlib import sha256
 from itertools import zip_longest
 from pathlib import Path
 from typing import Any
@@ -40,6 +42,7 @@ SUFFIX = ".swrun"
 DEFAULT_FOLDER = Path(".simswarm/runs")
 FORMAT = 1
 LOCK, TRACE, RESULT, META = "scenario.lock.yaml", "trace.ndjson.gz", "result.json", "meta.json"
+VIEWS = "views"
 MAX_PARTS = 1_000
 BASE_BYTES, MAX_RATIO = 16_000_000, 100
 """The parts of a bundle may have `BASE_BYTES` bytes and `MAX_RATIO` times the size of the bundle.
@@ -84,16 +87,34 @@ def write_bundle(
     meta: Json,
 ) -> None:
     """Write a bundle; an existing one is replaced atomically."""
+    trace_hash = sha256()
+
+    def hash_line(line: bytes) -> bytes:
+        trace_hash.update(line)
+        return line
+
     with replacing(path) as file, zipfile.ZipFile(file, "w") as archive:
         _put(archive, LOCK, lock.encode())
         with archive.open(_part(TRACE, zipfile.ZIP_STORED), "w") as trace:
-            trace.writelines(_compress(trace_lines(records)))
+            trace.writelines(_compress(map(hash_line, trace_lines(records))))
         for number, view in enumerate(views):
             _put(archive, f"views/{number:04d}.json", _json(view))
         index = [{"t": view["t"], "file": f"{at:04d}.json"} for at, view in enumerate(views)]
         _put(archive, "views/index.json", _json({"views": index}))
         _put(archive, RESULT, _json(result))
-        _put(archive, META, _json({"format": FORMAT, **meta}))
+        checksums = _compute_checksums(lock, views, result) | {TRACE: trace_hash.hexdigest()}
+        _put(archive, META, _json({"format": FORMAT, **meta, "checksums": checksums}))
+
+
+def _compute_checksums(lock: str, views: Sequence[Json], result: Json) -> dict[str, str]:
+    """Hash the content of parts, whatever the layout of their JSON."""
+    claims = {key: value for key, value in result.items() if key not in ("timing", "bundle")}
+    # The round trip turns all keys into strings, which sort the same after reading.
+    parts = json.loads(json.dumps({LOCK: lock, VIEWS: views, RESULT: claims}))
+    return {
+        name: sha256(json.dumps(content, sort_keys=True).encode()).hexdigest()
+        for name, content in parts.items()
+    }
 
 
 def _put(archive: zipfile.ZipFile, name: str, data: bytes) -> None:
@@ -165,6 +186,31 @@ class Bundle:
         """Summaries of state, in order of time."""
         names = sorted(name for name in self._parts if name.startswith("views/0"))
         return [self._object(name) for name in names]
+
+    @cached_property
+    def edited_parts(self) -> tuple[str, ...]:
+        """The parts that don't match their checksums; empty if the bundle has no checksums.
+
+        Checksums reveal an edit, but not a forger who computes new ones. Only a replay does that.
+        """
+        stored = self.meta.get("checksums")
+        if not isinstance(stored, dict):
+            return ()
+        trace_hash = sha256()
+        for line in self.lines():
+            trace_hash.update(line + b"\n")
+        found = _compute_checksums(self.lock, self.views, self.result)
+        found[TRACE] = trace_hash.hexdigest()
+        return tuple(name for name, checksum in found.items() if stored.get(name) != checksum)
+
+    @property
+    def integrity_problem(self) -> str | None:
+        """The reason not to believe the stored verdicts, if there is one."""
+        if not isinstance(self.meta.get("checksums"), dict):
+            return "the bundle has no checksums (it was edited, or saved by an older simswarm)"
+        if self.edited_parts:
+            return f"{', '.join(self.edited_parts)} changed after the run"
+        return None
 
     def lines(self) -> Iterator[bytes]:
         """Yield the lines of the trace.
@@ -262,8 +308,7 @@ def compare(a: Bundle, b: Bundle) -> Json:
     ]
     services = [run.get("services", {}) for run in (one, other)]
     failed = [_failed_requests(run) for run in (one, other)]
-    return {
-        "identical": one.get("digest") == other.get("digest"),
+    found: Json = {
         "digests": [one.get("digest"), other.get("digest")],
         "first_difference": first_difference(a, b),
         "verdicts": [one.get("verdict"), other.get("verdict")],
@@ -275,6 +320,11 @@ def compare(a: Bundle, b: Bundle) -> Json:
         "services": _side_by_side(services, running="running", image="image"),
         "failed_requests": {to: [run.get(to) for run in failed] for to in failed[0] | failed[1]},
     }
+    # Runs with one digest can still differ: in their expectations, or by an edit.
+    pairs = [found["digests"], found["verdicts"]]
+    pairs += [row[key] for row in found["expectations"] for key in ("verdicts", "measured")]
+    are_equal = found["first_difference"] is None and all(left == right for left, right in pairs)
+    return {"identical": are_equal and not (a.edited_parts or b.edited_parts), **found}
 
 
 def first_difference(a: Bundle, b: Bundle) -> Json | None:

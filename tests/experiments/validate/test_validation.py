@@ -9,9 +9,9 @@ import pytest
 
 from simswarm.cli import validate as command
 from simswarm.cli.app import run
+from simswarm.experiments.compare.scenarios import compare_scenarios
 from simswarm.experiments.validate.runs import (
     RealRun,
-    are_same_events,
     read_real_run,
     simulate_here,
 )
@@ -23,6 +23,7 @@ from simswarm.scenario.grammar.durations import Fixed
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
 from simswarm.swarm.base.errors import Unavailable
+from tests.cli.test_edited_bundles import edit_bundle
 from tests.experiments.validate.fabricated import IMAGE, OF_IMAGE, SCENARIO, posing, saved
 
 LEADER = """\
@@ -213,11 +214,65 @@ def test_a_bundle_with_other_targets_or_times_is_refused(here, capsys, old, new)
     assert "other events" in capsys.readouterr().err
 
 
-def test_a_bundle_may_have_the_node_that_was_drawn_for_a_random_one():
+def test_a_bundle_may_have_the_node_that_was_drawn_for_a_random_one(here):
     drawing = load_scenario(SCENARIO.replace("crash: w2", "crash: random(workers)"))
-    named = load_scenario(SCENARIO)
-    assert are_same_events(drawing.events, named.events)
-    assert not are_same_events(named.events, drawing.events)
+    real = posing()
+    assert compare_scenarios(Bundle(real.save("a.swrun")), drawing) == ([], [])
+    real.scenario = drawing
+    assert compare_scenarios(Bundle(real.save("b.swrun")), load_scenario(SCENARIO)).settings
+
+
+@pytest.fixture(scope="module")
+def real_bundle(tmp_path_factory) -> Bundle:
+    return Bundle(posing(stand_ins=[IMAGE]).save(tmp_path_factory.mktemp("real") / "real.swrun"))
+
+
+@pytest.mark.parametrize(
+    ("path", "value", "is_other_run"),
+    [
+        ("stack.services.web.image", "other:2", True),
+        ("cluster.workers", 5, True),
+        ("cluster.network", "wan", True),
+        ("events[0].crash", {"target": "w2", "lose": "disk"}, True),
+        ("until", "90s", True),
+        (f"{OF_IMAGE}.pull", "missing", True),
+        (f"{OF_IMAGE}.listen", "9s", True),
+        (f"{OF_IMAGE}.start", "1s..2s", False),
+        ("cluster.network.latency", {"p50": "90us", "p99": "5ms"}, False),
+        ("name", "renamed", False),
+        ("seed", 7, False),
+    ],
+)
+def test_only_names_and_estimates_may_differ_from_a_run(real_bundle, path, value, is_other_run):
+    changes = compare_scenarios(real_bundle, load_scenario(SCENARIO, {path: value}))
+    assert bool(changes.settings) == is_other_run
+
+
+@pytest.mark.slow
+def test_a_run_of_another_scenario_confirms_nothing(here, real_bundle, capsys):
+    real = str(real_bundle.path)
+    posing(text=SCENARIO.replace("workers: 2", "workers: 2, task_history: 4")).save("a.swrun")
+    assert answer(capsys, 0, "--bundle", real)["other_settings"] == []
+    for code, words in (
+        (3, ["validate", "crash.yaml", "--bundle", "a.swrun", *FEW]),
+        (3, ["compare", "a.swrun", "crash.yaml", *FEW]),
+        (2, ["calibrate", real, "a.swrun"]),
+    ):
+        assert run(words) == code
+        assert "cluster.task_history: 4 in a.swrun, 5 in " in "".join(capsys.readouterr())
+
+
+@pytest.mark.parametrize(
+    "command", ["validate crash.yaml --bundle {}", "compare {} crash.yaml", "calibrate {}"]
+)
+@pytest.mark.parametrize(
+    ("part", "old", "new"),
+    [("result.json", b'"pass"', b'"fail"'), ("meta.json", b"checksums", b"removed")],
+)
+def test_an_edited_real_run_is_refused(here, real_bundle, capsys, command, part, old, new):
+    edited = edit_bundle(real_bundle.path, part, lambda data: data.replace(old, new))
+    assert run(command.format(edited).split()) == 2
+    assert "can't be used as evidence" in capsys.readouterr().err
 
 
 def test_a_bundle_with_other_expectations_is_refused(here, capsys):

@@ -1,0 +1,70 @@
+"""Compare everything that a bundle claims with a replay of its scenario.
+
+Equal digests aren't enough: the digest in a bundle is only one more of its claims.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator
+from itertools import zip_longest
+
+from simswarm.runner.results.bundle import META, RESULT, TRACE, VIEWS, Bundle
+from simswarm.runner.results.changes import ChangedValue, find_changes
+from simswarm.runner.results.run import Run
+
+_NOT_REPEATABLE = ("bundle", "engine", "recorded_digest", "simswarm", "timing", "warnings")
+"""Keys of a result that depend on the installation, or on files that the bundle doesn't contain."""
+_LINE_NUMBER = re.compile(r"\bline \d+")
+
+
+def verify_bundle(bundle: Bundle, replay: Run) -> list[str]:
+    """Describe each difference between a bundle and its replay; the trace comes first.
+
+    Raises:
+        BundleError: a part of the bundle can't be read.
+    """
+    differences = list(_compare_traces(bundle, replay))
+    changes = {
+        RESULT: filter(_matters, find_changes(bundle.result, _as_stored(replay.result))),
+        META: find_changes(
+            bundle.meta, bundle.meta | {"seed": replay.seed, "digest": replay.digest}
+        ),
+        # A run may be saved without views.
+        VIEWS: find_changes(bundle.views, _as_stored(replay.views) if bundle.views else []),
+    }
+    for part, found in changes.items():
+        differences += [
+            f"{part}: {change.describe('the bundle', 'the replay')}" for change in found
+        ]
+    return differences + [f"{part}: changed after the run" for part in bundle.edited_parts]
+
+
+def _compare_traces(bundle: Bundle, replay: Run) -> Iterator[str]:
+    """Yield only the first record that differs, since later differences follow from it."""
+    replayed = (record.line() for record in replay.records)
+    for number, pair in enumerate(zip_longest(bundle.lines(), replayed), 1):
+        if pair[0] != pair[1]:
+            old, new = (
+                "(no more records)" if line is None else line.decode(errors="replace")
+                for line in pair
+            )
+            yield f"{TRACE}: record {number}: {old} became {new}"
+            return
+
+
+def _as_stored(value: object) -> object:
+    return json.loads(json.dumps(value))
+
+
+def _matters(change: ChangedValue) -> bool:
+    # Line numbers refer to the original file in the bundle, and to the locked one in the replay.
+    match change:
+        case ((key, *_), _, _) if key in _NOT_REPEATABLE:
+            return False
+        case ((*_, "line"), int(), int()):
+            return False
+        case (_, str(old), str(new)):
+            return _LINE_NUMBER.sub("", old) != _LINE_NUMBER.sub("", new)
+    return True
