@@ -146,7 +146,8 @@ def test_a_running_swarm_gives_its_nodes_and_names_the_one_with_the_data(capsys,
         monkeypatch.setenv("DOCKER_HOST", server.host())
         _, said = answer(capsys, "audit", "stack.yml", "--from-swarm", "--fix", "fixes.yml")
     assert ("managers", None) in keys(said)
-    assert f"--label-add stack-db-data=true {host}\n" in Path("fixes.yml").read_text()
+    (label,) = said["findings"][0]["fix"]["labels"]
+    assert f"--label-add {label}=true {host}\n" in Path("fixes.yml").read_text()
 
 
 def test_run_and_check_write_the_formats_of_pipelines(capsys):

@@ -27,7 +27,7 @@ from simswarm.experiments.audit.experiments import (
 from simswarm.experiments.audit.findings import Finding, Key, findings
 from simswarm.experiments.audit.fixes import UNSAFE, Changes, Proposal, changes, proposals
 from simswarm.experiments.audit.observation import Observation, observe
-from simswarm.experiments.audit.profiles import left_out, profiles
+from simswarm.experiments.audit.profiles import assumed_to_end, left_out, profiles
 from simswarm.experiments.audit.report import Entry, Fix, Report, assumptions, effects
 from simswarm.experiments.audit.subject import Subject, read_subject
 from simswarm.experiments.executor import process_pool, result_of
@@ -74,20 +74,18 @@ class Auditor:
         Raises:
             ScenarioError: the swarm refuses a stack.
         """
-        skipped = left_out(subject)
-        setup = _setup(subject.without(skipped))
-        first, old = Examination(setup), None
+        first, old = _prepare(subject), None
+        setup = first.setup
         fixes: dict[Key, Fix] = {}
         advice: dict[Key, str] = {}
         chosen = changes((), subject.version)
-        if not setup.profiles:
+        if not setup.profiles and not first.unchecked:
             first.unchecked.append("no service seems to run all the time (audit.one_shot)")
         is_interrupted = False
         try:
             self._examine(first, "experiments", varies=True)
             if against is not None:
-                before = Examination(_setup(against.without(left_out(against))))
-                old = self._examine(before, "the old stack").findings
+                old = self._examine(_prepare(against), "the old stack").findings
             fixes, advice, chosen = self._try_proposals(setup, first)
         except KeyboardInterrupt:
             is_interrupted = True
@@ -105,7 +103,7 @@ class Auditor:
             subject.name,
             setup.profiles,
             tuple(entries),
-            tuple(assumptions(setup, skipped)),
+            tuple(assumptions(setup, left_out(subject))),
             (*first.unchecked, *_doubts(first), *_open_questions(first)),
             effects(first.setup, first.observations),
             chosen,
@@ -215,6 +213,17 @@ class Auditor:
     ) -> Examination:
         changed = _setup(setup.subject.overridden(keys, labels, version))
         return self._examine(Examination(changed), "trying the fixes")
+
+
+def _prepare(subject: Subject) -> Examination:
+    """Choose the services to audit. Leaving one out is "not checked", unless the user chose to."""
+    subject = subject.without(left_out(subject))
+    skipped = {
+        name: f"{reason}; list it under audit.one_shot, or write one_shot: [] to audit it (--on)"
+        for name, reason in assumed_to_end(subject).items()
+    }
+    unchecked = [f"{name}, since it {reason}" for name, reason in skipped.items()]
+    return Examination(_setup(subject.without(skipped)), unchecked=unchecked)
 
 
 def _setup(subject: Subject) -> Setup:

@@ -141,8 +141,7 @@ class Checks:
 
     def _guessed_nodes(self, profile: Profile) -> tuple[str, ...]:
         constraints = profile.spec.task.placement.constraints
-        names_host = any("node.hostname" in one or "node.id" in one for one in constraints)
-        if self._is_cluster_known or (names_host and len(profile.nodes) == 1):
+        if self._is_cluster_known or (profile.names_its_node and len(profile.nodes) == 1):
             return ()
         if not constraints:
             return ("the swarm has several nodes",)

@@ -2,15 +2,19 @@
 
 Invariants:
     I1. A service that may hold state gets neither more replicas nor `start-first`.
-    I2. A service with a writable volume gets no automatic rollback: the old version might damage
+    I2. A service with data gets no automatic rollback: the old version might damage
         what the new one has written.
     I3. A change that restarts tasks is proposed only if their data is safe, or is pinned with it.
     I4. The override has only keys that the stack's `version` allows, and none that are made up. The
         others are left to the user.
+    I5. A service that may be a one-off command isn't changed at all.
+    I6. On made-up nodes, no fix adds a task that needs a port or reserved resources of its node.
 """
 
 from __future__ import annotations
 
+import hashlib
+import os
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -23,9 +27,12 @@ from simswarm.experiments.audit.profiles import Profile
 from simswarm.runner.results.result import Json
 from simswarm.scenario.loading.node_traits import nodes_needed, tasks_per_node
 from simswarm.scenario.loading.write import flow
+from simswarm.scenario.model.environment import is_secret
 from simswarm.swarm.base.time import MINUTE, Duration, format_duration
+from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.specs import (
     FailureAction,
+    Resources,
     RestartCondition,
     RestartPolicy,
     UpdateConfig,
@@ -34,7 +41,7 @@ from simswarm.swarm.model.specs import (
 
 Keys = Mapping[tuple[str, ...], Any]
 """Values by their paths within a service."""
-UNSAFE = "first make its data safe, since this may move it"
+UNSAFE = "first make its data safe, since this replaces its tasks"
 YOUR_COMMAND = "YOUR COMMAND"
 _TEST = ("healthcheck", "test")
 _UPDATE = ("deploy", "update_config")
@@ -42,6 +49,12 @@ _STOP_FIRST: Keys = {(*_UPDATE, "order"): "stop-first"}
 _SINCE = {"order": 4, "start_period": 4, "preferences": 3}
 """The minor version of the Compose format that has added a key."""
 _NOT_TWICE = "it may hold state, so two of its tasks must not run side by side"
+_IF_STATELESS = f"none: {_NOT_TWICE}. If it has none, say state: none under applications"
+_IF_SERVER = (
+    "it may be a one-off command, which a change could repeat; audit.one_shot lists those. "
+    "If it is a server"
+)
+_IF_CAPACITY = "if your nodes have the ports and resources for one more task (--on checks that)"
 _ADVICE = {
     "managers": "use three managers, or five, of which no zone or rack has the majority",
     "no-room": "add a node that may run it, or reserve less",
@@ -95,22 +108,49 @@ def proposals(setup: Setup, found: Sequence[Finding]) -> dict[Key, Proposal]:
             continue
         profile = setup.profiles[finding.service or ""]
         proposal = _proposal(setup, finding, profile, pins.get(profile.name))
-        is_at_risk = profile.name in losing or _has_untried_data(setup, profile)
-        if is_at_risk and profile.name not in pins and any(map(_restarts_tasks, proposal.keys)):
+        if proposal.keys and profile.may_run_once:
+            proposal = Proposal(f"{_IF_SERVER}: {proposal.words}")
+        elif any(map(_restarts_tasks, proposal.keys)) and not _keeps_data_in_restart(
+            setup, profile, gets_pin=profile.name in pins
+        ):
             proposal = Proposal(f"{UNSAFE}: {proposal.words}")
         result[finding.key] = proposal
     return result
 
 
-def _has_untried_data(setup: Setup, profile: Profile) -> bool:
-    """True for a service that never ran, so that no experiment has shown where its data goes."""
-    is_untried = setup.baseline is None or profile.name not in setup.baseline.services
-    can_move = profile.is_replicated and len(profile.nodes) > 1
-    return is_untried and can_move and bool(profile.storage.local)
+def _keeps_data_in_restart(setup: Setup, profile: Profile, *, gets_pin: bool) -> bool:
+    """Return True if a new task of a service is sure to have the data, and to have it alone.
+
+    This doesn't ask the experiments: they may rest on made-up labels, or not have run at all.
+    """
+    storage = profile.storage
+    if gets_pin or not profile.may_hold_state:
+        return True
+    if storage.lacks_volume or storage.unnamed or storage.seems_shared:
+        return False
+    if not storage.has_data_mount:
+        return not (storage.is_store or profile.quorum)
+    if (profile.spec.update or UpdateConfig()).order == UpdateOrder.START_FIRST:
+        return False
+    if not storage.local or not profile.is_replicated:
+        return True
+    return len(profile.nodes) == 1 and (setup.subject.is_cluster_known or profile.names_its_node)
 
 
 def _restarts_tasks(path: tuple[str, ...]) -> bool:
     return path[0] == "healthcheck" or path[1] == "restart_policy"
+
+
+def _is_capacity_unknown(setup: Setup, profile: Profile) -> bool:
+    """Return True if one more task needs a port or resources, and the nodes are made up."""
+    task = profile.spec.task
+    needs_capacity = bool(tasks_per_node(profile.spec)) or task.reservations != Resources()
+    return needs_capacity and not setup.subject.is_cluster_known
+
+
+def _uses_host_network(profile: Profile) -> bool:
+    """Return True if two tasks on one node would compete for a port, unknown to the scheduler."""
+    return any(network.target == "host" for network in profile.spec.task.networks)
 
 
 def _proposal(setup: Setup, finding: Finding, profile: Profile, pin: Pin | None) -> Proposal:
@@ -119,7 +159,7 @@ def _proposal(setup: Setup, finding: Finding, profile: Profile, pin: Pin | None)
         case "data-left-behind":
             return _for_data(profile, pin)
         case "broken-release" | "deploy-loses-requests":
-            return _for_releases(profile, rolls_back=finding.check == "broken-release")
+            return _for_releases(setup, profile, rolls_back=finding.check == "broken-release")
         case "two-writers":
             return Proposal("order: stop-first", _STOP_FIRST)
         case "never-restarted":
@@ -132,7 +172,7 @@ def _proposal(setup: Setup, finding: Finding, profile: Profile, pin: Pin | None)
         case "single-zone" if finding.severity == "blip" and _is_of_zone(finding.experiment):
             keys = {("deploy", "placement", "preferences"): [{"spread": "node.labels.zone"}]}
             return Proposal("spread it over zones; that applies from its next deploy on", keys)
-    return _for_placement(finding, profile)
+    return _for_placement(setup, finding, profile)
 
 
 def _is_of_zone(experiment: Experiment) -> bool:
@@ -155,17 +195,22 @@ def _for_restarts(restart: RestartPolicy) -> Proposal:
     return Proposal(f"restart_policy: {flow(policy)}", keys, ("its tasks restart once",))
 
 
-def _for_placement(finding: Finding, profile: Profile) -> Proposal:
+def _for_placement(setup: Setup, finding: Finding, profile: Profile) -> Proposal:
     if profile.may_hold_state:
         if finding.severity == "outage" and profile.storage.local:
             return Proposal("none in this file: another node needs the data first")
-        if profile.storage.is_writable or profile.storage.is_database:
+        storage = profile.storage
+        if storage.has_data_mount or storage.is_database or storage.lacks_volume:
             return Proposal("none in this file: that takes a program which replicates its data")
-        return Proposal(f"none: {_NOT_TWICE}. If it has none, say state: none under applications")
+        return Proposal(_IF_STATELESS)
     if finding.severity == "outage":
         return Proposal("let more nodes satisfy its constraints, and run two replicas")
     if profile.tasks > 1 or not profile.is_replicated:
         return Proposal("spread its tasks again after a patch: docker service update --force")
+    if _uses_host_network(profile):
+        return Proposal("replicas: 2 with max_replicas_per_node: 1, if two nodes may run it")
+    if _is_capacity_unknown(setup, profile):
+        return Proposal(f"replicas: 2, {_IF_CAPACITY}")
     return Proposal("replicas: 2", {("deploy", "replicas"): 2}, ("one more task",))
 
 
@@ -185,6 +230,13 @@ def _for_data(profile: Profile, pin: Pin | None) -> Proposal:
         return Proposal(words, keys, tuple(price), pin)
     if profile.storage.lacks_volume or profile.storage.unnamed:
         return Proposal("back up its data, then restore it into a named volume on a pinned node")
+    if profile.tasks == 1 and profile.may_run_once:
+        return Proposal(f"{_IF_SERVER}: pin it to the node that has its data (docker service ps)")
+    if profile.tasks == 1:
+        return Proposal(
+            "other services write to its data too: bring all their data to one node, then pin "
+            "them all to that node"
+        )
     if profile.storage.is_store:
         return Proposal(
             "back up each task's data; then make each task a service, pinned to its node"
@@ -206,15 +258,56 @@ def _pins(setup: Setup, losing: Sequence[str]) -> Iterator[Pin]:
         groups.append([*(one for group in sharing for one in group), profile])
     taken: list[str] = []
     for group in groups:
-        names = tuple(one.name for one in group if one.name in losing)
-        nodes = [node for node in setup.nodes if all(node in one.nodes for one in group)]
-        is_named = not any(one.storage.unnamed or one.storage.lacks_volume for one in group)
-        if names and nodes and is_named and all(one.tasks == 1 for one in group):
-            assert setup.baseline is not None
-            now = setup.baseline.services[names[0]].nodes
-            taken.append(min(nodes, key=lambda node: (taken.count(node), node not in now)))
-            label = re.sub(r"[^a-z0-9_-]", "-", f"{setup.subject.name}-{names[0]}-data".lower())
-            yield Pin(label, names, taken[-1], tuple(_readers(setup, group, taken[-1])))
+        nodes = [node for node in setup.nodes if all(node in member.nodes for member in group)]
+        if not nodes or not _can_pin_together(group, losing):
+            continue
+        assert setup.baseline is not None
+        label, now = _pin_label(setup, group[0]), setup.baseline.services[group[0].name].nodes
+        # After an earlier audit, a node may have the label already.
+        machines = setup.subject.scenario.cluster.machines
+        labelled = [machine.name for machine in machines if label in dict(machine.labels)]
+        taken.append(min(labelled or nodes, key=lambda node: (taken.count(node), node not in now)))
+        names = tuple(member.name for member in group)
+        yield Pin(label, names, taken[-1], tuple(_readers(setup, group, taken[-1])))
+
+
+def _can_pin_together(group: Sequence[Profile], losing: Sequence[str]) -> bool:
+    """Return True if one label can keep all writers of some data with all of their data.
+
+    A writer that is pinned already may be on another node. A writer with further data of its own
+    would leave that data behind when it joins the others.
+    """
+    return all(
+        member.name in losing
+        and member.tasks == 1
+        and not (member.may_run_once or member.storage.unnamed or member.storage.lacks_volume)
+        and set(member.storage.local) == set(group[0].storage.local)
+        for member in group
+    )
+
+
+def _pin_label(setup: Setup, profile: Profile) -> str:
+    """Return a node label that no other stack gets, and that stays the same across releases.
+
+    Node labels belong to the whole swarm, and the name under which the stack is deployed is
+    unknown. So the label has a hash of the files' absolute paths, of the services (CI checks all
+    projects out at one path), and of the variables (one file may serve staging and production).
+    """
+    subject = setup.subject
+    images = {name: service.spec.task.container.image for name, service in setup.profiles.items()}
+    identity = (
+        [os.path.abspath(source.document.file) for source in subject.sources],
+        sorted((name, repository(image)) for name, image in images.items()),
+        sorted(
+            (name, value)
+            for name, value in subject.scenario.variables.items()
+            if not is_secret(name, value) and not any(value in image for image in images.values())
+        ),
+        profile.name,
+        sorted(map(str, profile.storage.local)),
+    )
+    digest = hashlib.sha256(repr(identity).encode()).hexdigest()[:8]
+    return re.sub(r"[^a-z0-9_-]", "-", f"{profile.name}-data-{digest}".lower())
 
 
 def _readers(setup: Setup, writers: Sequence[Profile], node: str) -> Iterator[str]:
@@ -222,12 +315,14 @@ def _readers(setup: Setup, writers: Sequence[Profile], node: str) -> Iterator[st
     data = {one for writer in writers for one in writer.storage.local}
     for one in setup.profiles.values():
         fits = node in one.nodes and one.is_replicated and nodes_needed(one.spec) == 1
-        if fits and data & set(one.storage.read) and not one.storage.is_writable:
+        can_move = not (one.storage.is_writable or one.storage.is_store or one.may_run_once)
+        if fits and can_move and data & set(one.storage.read):
             yield one.name
 
 
-def _for_releases(profile: Profile, *, rolls_back: bool) -> Proposal:
-    if profile.storage.is_writable or profile.storage.is_database:
+def _for_releases(setup: Setup, profile: Profile, *, rolls_back: bool) -> Proposal:
+    storage = profile.storage
+    if storage.has_data_mount or storage.is_database or storage.lacks_volume:
         if rolls_back:
             return Proposal(
                 "none that is safe: a rollback may damage its data. Try each release on a copy"
@@ -236,8 +331,14 @@ def _for_releases(profile: Profile, *, rolls_back: bool) -> Proposal:
     update = profile.spec.update or UpdateConfig(parallelism=1)
     keys: dict[tuple[str, ...], Any] = {}
     words, price = [], []
-    can_overlap = not profile.may_hold_state and not tasks_per_node(profile.spec)
-    if not profile.has_health_check and profile.route and (can_overlap or profile.tasks > 1):
+    is_capacity_unknown = _is_capacity_unknown(setup, profile)
+    needs_own_node = bool(tasks_per_node(profile.spec)) or _uses_host_network(profile)
+    can_overlap = not (profile.may_hold_state or needs_own_node or is_capacity_unknown)
+    # Adding a health check replaces the tasks, which empties a store without a volume.
+    check_helps = (can_overlap or rolls_back or profile.tasks > 1) and _keeps_data_in_restart(
+        setup, profile, gets_pin=False
+    )
+    if not profile.has_health_check and profile.route and check_helps:
         keys |= {_TEST: YOUR_COMMAND, ("healthcheck", "interval"): "5s"}
         keys["healthcheck", "start_period"] = "60s"
         words.append("a health check")
@@ -261,7 +362,9 @@ def _for_releases(profile: Profile, *, rolls_back: bool) -> Proposal:
     if keys:
         return Proposal(", ".join(words), keys, tuple(price))
     if profile.may_hold_state and profile.tasks == 1:
-        return Proposal(f"none: {_NOT_TWICE}")
+        return Proposal(_IF_STATELESS)
+    if is_capacity_unknown and update.order != UpdateOrder.START_FIRST and profile.tasks == 1:
+        return Proposal(f"a health check and order: start-first, {_IF_CAPACITY}")
     return Proposal("none found; docs/how-to/deploy.md has further causes")
 
 

@@ -9,14 +9,14 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from simswarm.experiments.audit.storage import Storage, storage_of
+from simswarm.experiments.audit.lifetime import guess_why_it_ends, may_run_once, runs_server_command
+from simswarm.experiments.audit.storage import Storage, has_stateless_image, storage_of
 from simswarm.experiments.audit.subject import Subject
 from simswarm.runner.results.result import Json
 from simswarm.scenario import proxies
 from simswarm.scenario.first_scenario import ways_in
 from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.inference import (
-    ONE_SHOT,
     flow_targets,
     infer,
     named_hosts,
@@ -26,24 +26,21 @@ from simswarm.scenario.loading.node_traits import nodes_of
 from simswarm.scenario.model import Flow
 from simswarm.scenario.model.applications import Application, Quorum
 from simswarm.scenario.services import KnownService, Services
-from simswarm.swarm.base.time import MINUTE
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.specs import (
     Replicated,
-    RestartCondition,
     RestartPolicy,
     ServiceSpec,
     task_count,
 )
 
 _QUORUM = re.compile("etcd|(cp-)?zookeeper|consul|cockroach|rqlite")
+_NAMES_NODE = re.compile(r"node\.(hostname|id)\s*==", re.IGNORECASE)
 _TOOL = re.compile(
     "grafana|portainer|visualizer|adminer|phpmyadmin|pgadmin|kibana|prometheus|alertmanager"
     "|cadvisor|exporter|swarmpit|dozzle|mailhog|flower|unsee"
 )
 """Programs that operators use, and customers don't."""
-_PERIODIC = 10 * MINUTE
-"""With such a restart delay, a service is a job that repeats."""
 
 
 @dataclass(frozen=True)
@@ -69,6 +66,8 @@ class Profile:
     is_tool: bool
     storage: Storage
     may_hold_state: bool
+    may_run_once: bool
+    """True if it may be a one-off command, which any change of the service could repeat."""
     quorum: tuple[str, ...]
     """The services of its quorum, with itself; empty if it has none."""
     has_health_check: bool
@@ -90,6 +89,11 @@ class Profile:
     def is_replicated(self) -> bool:
         """True unless it is global."""
         return isinstance(self.spec.mode, Replicated)
+
+    @property
+    def names_its_node(self) -> bool:
+        """True if a constraint names one node, so that no assumption about labels is needed."""
+        return any(map(_NAMES_NODE.search, self.spec.task.placement.constraints))
 
     @property
     def restart(self) -> RestartPolicy:
@@ -116,36 +120,37 @@ class Profile:
 
 
 def left_out(subject: Subject) -> dict[str, str]:
-    """Return the services that aren't meant to run all the time, each with the evidence."""
-    scenario, written = subject.scenario, subject.settings.one_shot
-    reached = _routes(subject, Services(scenario))
-    found = {}
+    """Return the services that are declared not to run all the time, each with the evidence."""
+    scenario, found = subject.scenario, {}
     for service in Services(scenario):
-        exit, restart = scenario.behaviour(service.spec).exit, service.spec.task.restart
-        is_restarted = restart is None or restart.condition == RestartCondition.ANY
+        exit = scenario.behaviour(service.spec).exit
         if service.is_job:
             found[service.name] = "a job"
         elif service.spec.mode == Replicated(0):
             found[service.name] = "0 replicas"
-        elif service.name in (written or ()):
+        elif service.name in (subject.settings.one_shot or ()):
             found[service.name] = "audit.one_shot"
         elif exit is not None and exit.after != "never" and exit.code == 0:
             found[service.name] = "its image exits"
-        elif written is not None or service.name in reached or restart is None:
-            continue
-        elif (restart.delay or 0) >= _PERIODIC:
-            found[service.name] = "seems to be a job that repeats"
-        elif not is_restarted and _seems_one_shot(service, restart):
-            found[service.name] = "seems to run once"
     return found
 
 
-def _seems_one_shot(service: KnownService, restart: RestartPolicy) -> bool:
-    container = service.spec.task.container
-    words = " ".join((service.name, *(() if container.health else container.args)))
-    is_server = container.health is not None or storage_of(service, None, ()).is_store
-    is_never_restarted = restart.condition == RestartCondition.NONE
-    return ONE_SHOT.search(words) is not None or (is_never_restarted and not is_server)
+def assumed_to_end(subject: Subject) -> dict[str, str]:
+    """Return the services without data that only seem not to run all the time, with the reason."""
+    if subject.settings.one_shot is not None:
+        return {}
+    services, found = Services(subject.scenario), {}
+    for name, profile in profiles(subject).items():
+        service, storage = services.by_name[name], profile.storage
+        state = subject.scenario.applications.get(name, Application()).state
+        has_data = (
+            storage.has_data_mount
+            or (storage.is_store and runs_server_command(service))
+            or state not in (None, "none")
+        )
+        if profile.route is None and not has_data and (reason := guess_why_it_ends(service)):
+            found[name] = reason
+    return found
 
 
 def profiles(subject: Subject) -> dict[str, Profile]:
@@ -162,7 +167,13 @@ def profiles(subject: Subject) -> dict[str, Profile]:
         state = scenario.applications.get(spec.name, Application()).state
         storage = storage_of(service, state, subject.settings.shared)
         is_in_front = bool(service.ports) or _has_proxy_labels(service) or _is_proxied(route)
-        has_state = storage.is_writable or storage.is_store or state is not None
+        is_stateless = state is None and _is_stateless(service, storage, is_exposed=is_in_front)
+        runs_once = subject.settings.one_shot is None and may_run_once(
+            service,
+            services,
+            is_exposed=is_in_front,
+            has_server_image=storage.is_store or has_stateless_image(service),
+        )
         health = container.health
         entry = route and next((one for one in route.path if one not in _proxies(route)), None)
         found[spec.name] = Profile(
@@ -171,13 +182,24 @@ def profiles(subject: Subject) -> dict[str, Profile]:
             route,
             is_tool=_is_tool(services.by_name[entry] if entry else service),
             storage=storage,
-            may_hold_state=state != "none" and (has_state or not is_in_front),
+            may_hold_state=state != "none" and not is_stateless,
+            may_run_once=runs_once,
             quorum=quorums.get(spec.name, ()),
             has_health_check=image.healthy is not None if health is None else not health.is_off,
             is_start_time_known=image.listen is not None,
             has_proxy_labels=_has_proxy_labels(service),
         )
     return found
+
+
+def _is_stateless(service: KnownService, storage: Storage, *, is_exposed: bool) -> bool:
+    """Return True if the stack shows that tasks of a service can run side by side."""
+    if storage.is_writable or storage.is_store or not is_exposed:
+        return False
+    if (task_count(service.spec.mode) or 1) > 1:
+        return True
+    # A second task on another node would read another copy of a local volume or directory.
+    return has_stateless_image(service) and runs_server_command(service) and not storage.read
 
 
 def _runs(service: KnownService, programs: re.Pattern[str]) -> bool:

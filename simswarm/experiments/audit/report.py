@@ -209,8 +209,13 @@ def assumptions(setup: Setup, left_out: Mapping[str, str]) -> Iterator[str]:
         as_written(path) for one in profiles for path in one.storage.doubtful
     ):
         yield f"shared, or without data: {', '.join(folders)} (applications.SERVICE.state)"
-    stores = [one for one in profiles if one.storage.is_store and one.may_hold_state]
-    if bare := [
-        one.name for one in stores if not (one.storage.is_writable or one.storage.is_database)
-    ]:
+    if bare := [profile.name for profile in profiles if _may_lose_state(profile)]:
         yield f"may start empty, having no volume: {', '.join(bare)} (applications.SERVICE.state)"
+
+
+def _may_lose_state(profile: Profile) -> bool:
+    """Return True if a deploy erases whatever state a server has, and no finding says so."""
+    storage = profile.storage
+    if storage.has_data_mount or storage.is_database or storage.lacks_volume:
+        return False
+    return profile.may_hold_state and (storage.is_store or profile.route is not None)

@@ -181,6 +181,7 @@ def commands(pins: Iterable[Pin], nodes: Nodes) -> Iterator[str]:
             yield f"docker service ps --filter desired-state=running {names}    # shows NODE"
         if node is None and pin.services[1:]:
             yield "# On different nodes they have different copies of the data: merge those first."
+        yield f"docker node ls --filter node.label={pin.label}    # must show no other node"
         yield f"docker node update --label-add {pin.label}=true {shlex.quote(node or 'NODE')}"
 
 
@@ -190,6 +191,7 @@ def override_file(report: Report, deploy: str, nodes: Nodes) -> str:
     remarks = [f"{_HEADER} {report.name}."]
     if changes.pins:
         remarks += ["First label the node with the data: on any other, a service starts empty."]
+        remarks += ["A second deployment of this stack needs labels of its own: rename them."]
     remarks += [f"  {line}" for line in (*commands(changes.pins, nodes), deploy)]
     remarks += _by_hand(changes, report.version)
     lines = [f"# {' '.join(line.splitlines())}" for line in remarks]

@@ -14,6 +14,7 @@ from simswarm.scenario.inference import DATA_FOLDER
 from simswarm.scenario.proxies import image_name
 from simswarm.scenario.services import KnownService
 from simswarm.swarm.base.values import replace
+from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.specs import ContainerSpec, Mount
 from simswarm.swarm.model.volumes import node_data
 
@@ -27,6 +28,10 @@ _STORE = re.compile(
     "|registry|prometheus|jenkins|grafana|portainer.*"
 )
 """Programs that hold state, though losing it may be acceptable."""
+_KEEPS_FILES = re.compile("gitea|forgejo|gogs|gitlab-[ce]e|nextcloud|wordpress|ghost|jellyfin")
+"""Applications that keep their users' files in the container unless they get a volume."""
+_STATELESS = ("nginx", "nginxinc/nginx-unprivileged", "httpd", "haproxy", "traefik/whoami")
+"""Whole repository names, because a user's own `shop/nginx` may contain anything."""
 _OFFICIAL = {
     "postgres": "/var/lib/postgresql",
     "mysql": "/var/lib/mysql",
@@ -34,9 +39,15 @@ _OFFICIAL = {
     "mongo": "/data/db",
 }
 _SERVERS = re.compile(r"\b(postgres|mysqld|mariadbd|mongod)\b")
-_UPLOADS = re.compile(r"/(uploads?|media|attachments|storage|wp-content)/?$")
+_WITHOUT_DATA = re.compile(
+    r"^(/usr/local)?/etc/(nginx|apache2|httpd|haproxy|php|mysql|postgresql|redis|prometheus"
+    r"|ssl/certs|hostname|hosts|localtime|timezone)(/|$)"
+    r"|^/(var/log|var/cache|var/lib/docker|tmp)(/|$)|^/docker-entrypoint"
+    r"|/(logs|node_modules)/?$|\.(conf|cnf|cfg|ini|toml|ya?ml|sh|sql|log|pem|crt|key)$"
+)
+"""Paths in a container that are known to hold only configuration, scripts, logs or caches."""
 _SETUP = re.compile(r"^/(etc|var/log|docker-entrypoint)|/(conf|config|logs?)(/|$)|\.[a-z]{2,4}$")
-"""Places in a container for configuration, scripts and logs."""
+"""Paths in a container at which a database doesn't keep its data."""
 _SHARED_FOLDER = re.compile(r"(^|[/_-])(nfs|efs|cifs|gluster(fs)?|ceph(fs)?)($|[/_0-9-])")
 
 
@@ -69,6 +80,10 @@ class Storage(NamedTuple):
     """The volumes and folders of its node that it only reads."""
     doubtful: tuple[str, ...]
     """The folders that it writes to, and that are taken to hold no data, or to be shared."""
+    seems_shared: bool = False
+    """True if only the name of a data directory says that all nodes see it."""
+    has_data_mount: bool = False
+    """True if it writes to a volume or directory that may hold data, shared or not."""
 
     @property
     def unnamed(self) -> list[Data]:
@@ -88,14 +103,18 @@ def storage_of(service: KnownService, state: object, shared: Sequence[str]) -> S
     writable = [one for one in container.mounts if not one.read_only]
     stored = [one for one in writable if one.kind in ("volume", "cluster") or _folders([one])]
     is_database = _is_database(service)
-    is_store = is_database or _STORE.fullmatch(image_name(service)) is not None
+    keeps_files = _KEEPS_FILES.fullmatch(image_name(service)) is not None
+    is_store = is_database or keeps_files or _STORE.fullmatch(image_name(service)) is not None
     read = _on_node(
         [replace(one, read_only=False) for one in container.mounts if one.read_only], shared
     )
     if state == "none":
         return Storage(is_database, is_store, bool(stored), False, (), read, ())
-    for_data = [one for one in stored if _holds_data(one, is_store or state == "volume")]
-    lacks_volume = _lacks_volume(service, for_data) if is_database else False
+    for_data = [mount for mount in stored if _is_named_volume(mount) or _may_hold_data(mount)]
+    if state == "volume":
+        for_data = for_data or stored
+    lacks_volume = is_database and _lacks_volume(service, stored)
+    lacks_volume |= keeps_files and not for_data
     lacks_volume |= state == "volume" and not stored
     local = _on_node(for_data, shared)
     doubtful = tuple(
@@ -103,7 +122,22 @@ def storage_of(service: KnownService, state: object, shared: Sequence[str]) -> S
         for folder in _folders(stored)
         if Data("folder", folder) not in local and not _is_within(folder, shared)
     )
-    return Storage(is_database, is_store, bool(stored), lacks_volume, local, read, doubtful)
+    return Storage(
+        is_database=is_database,
+        is_store=is_store,
+        is_writable=bool(stored),
+        lacks_volume=lacks_volume,
+        local=local,
+        read=read,
+        doubtful=doubtful,
+        seems_shared=any(folder in doubtful for folder in _folders(for_data)),
+        has_data_mount=bool(for_data),
+    )
+
+
+def has_stateless_image(service: KnownService) -> bool:
+    """Return True if a service's image is known to keep no state of its own."""
+    return repository(service.spec.task.container.image) in _STATELESS
 
 
 def _is_database(service: KnownService) -> bool:
@@ -114,20 +148,22 @@ def _is_database(service: KnownService) -> bool:
     return _DATABASE.fullmatch(image_name(service)) is not None or (is_named and is_set_up)
 
 
-def _holds_data(mount: Mount, has_data: bool) -> bool:
-    """Return True for a named volume. Other mounts mostly hold configuration or sources, so they
-    count only in places for data; of a service that has data, anywhere but in those for set-up."""
-    if mount.kind != "bind" and mount.source:
-        return True
-    if has_data:
-        return not _SETUP.search(mount.target)
-    return bool(DATA_FOLDER.search(mount.target) or _UPLOADS.search(mount.target))
+def _is_named_volume(mount: Mount) -> bool:
+    return mount.kind != "bind" and bool(mount.source)
 
 
-def _lacks_volume(service: KnownService, mounts: Sequence[Mount]) -> bool:
+def _may_hold_data(mount: Mount) -> bool:
+    """Return True unless the path of a writable mount shows that it holds no data."""
+    return bool(DATA_FOLDER.search(mount.target)) or not _WITHOUT_DATA.search(mount.target)
+
+
+def _lacks_volume(service: KnownService, stored: Sequence[Mount]) -> bool:
+    mounts = [
+        mount for mount in stored if _is_named_volume(mount) or not _SETUP.search(mount.target)
+    ]
     container = service.spec.task.container
     line = " ".join((*container.command, *container.args))
-    is_official = container.image.removeprefix("library/").startswith(image_name(service))
+    is_official = repository(container.image) == image_name(service)
     if not is_official or image_name(service) not in _OFFICIAL:
         return not mounts
     if line and not line.startswith("-") and not _SERVERS.match(line):
@@ -148,7 +184,7 @@ def _data_folder(program: str, container: ContainerSpec) -> tuple[PurePosixPath,
     variables = dict(one.partition("=")[::2] for one in container.env)
     if program == "postgres" and variables.get("PGDATA", "").startswith("/"):
         return PurePosixPath(variables["PGDATA"]), False
-    version = re.match(r"[^:]*:([0-9]+)", container.image)
+    version = re.match(r"[^:@]*:([0-9]+)", container.image)
     if program == "postgres" and version and int(version[1]) < 18:
         return PurePosixPath(_OFFICIAL[program], "data"), True
     return PurePosixPath(_OFFICIAL[program]), False

@@ -87,7 +87,7 @@ def test_a_sound_stack_has_no_finding(tmp_path):
     ids=lambda value: value[1] if isinstance(value, tuple) else "",
 )
 def test_a_weakness_is_found_on_the_users_cluster(tmp_path, service, scenario, expected):
-    report = audited(tmp_path, {"app": service}, **scenario)
+    report = audited(tmp_path, {"app": service}, audit={"one_shot": []}, **scenario)
     also = {("outage", "no-room", "app")} if expected[1] == "update-stuck" else set()
     assert found(report) == {expected} | also
     (entry,) = (one for one in report.entries if one.finding.check == expected[1])
@@ -123,7 +123,8 @@ def test_services_that_share_a_volume_are_pinned_together_and_get_no_second_task
     reader = worker() | {"volumes": ["data:/x:ro"]}
     services = {"a": service | {"ports": ["80:80"]}, "b": service, "c": reader}
     report = audited(tmp_path, services, cluster=SMALL)
-    pinned = {"deploy": {"placement": {"constraints": ["node.labels.stack-a-data == true"]}}}
+    (pin,) = report.changes.pins
+    pinned = {"deploy": {"placement": {"constraints": [f"node.labels.{pin.label} == true"]}}}
     assert report.changes.complete == dict.fromkeys("abc", pinned)
     assert "as long as that node is" in report.entries[0].fix.price[0]
 
@@ -151,7 +152,9 @@ def test_a_fix_that_leaves_no_room_is_dropped(tmp_path):
     service = worker(HEALTH, replicas=1, resources={"reservations": {"memory": "3g"}})
     small = {"memory": "1g"}
     cluster = SMALL | {"node": {"memory": "4g"}, "nodes": {"m1": small}}
-    report = audited(tmp_path, {"web": service | {"ports": ["80:80"]}}, cluster=cluster)
+    report = audited(
+        tmp_path, {"web": service | {"image": "nginx:1", "ports": ["80:80"]}}, cluster=cluster
+    )
     (entry,) = (one for one in report.entries if one.finding.check == "single-replica")
     assert entry.fix is None
     assert entry.advice.startswith("none: with replicas: 2")

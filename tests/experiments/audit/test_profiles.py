@@ -5,21 +5,25 @@ from __future__ import annotations
 import pytest
 
 from simswarm.experiments.audit.experiments import Setup
-from simswarm.experiments.audit.profiles import left_out, profiles
+from simswarm.experiments.audit.profiles import assumed_to_end, left_out, profiles
 from simswarm.experiments.audit.report import assumptions
 from simswarm.experiments.audit.subject import read_subject
 from simswarm.swarm.base.errors import ScenarioError
 from tests.experiments.audit.audited import subject_of
 
+REPLICATED = {"image": "app:1", "deploy": {"replicas": 2}}
 PORT = {"ports": ["80:80"]}
 
 
 @pytest.mark.parametrize(
     ("keys", "expected"),
     [
-        ({"image": "app:1", **PORT}, False),
-        ({"image": "app:1", "deploy": {"labels": {"traefik.enable": "true"}}}, False),
-        ({"image": "app:1", **PORT, "volumes": ["data:/x:ro", "/run/a.sock:/a.sock"]}, False),
+        ({"image": "app:1", **PORT}, True),
+        ({"image": "shop/nginx:1", **PORT}, True),
+        ({"image": "library/nginx:1", **PORT}, False),
+        ({"image": "nginx:1", **PORT, "volumes": ["data:/x:ro"]}, True),
+        ({"image": "nginx:1", "deploy": {"labels": {"traefik.enable": "true"}}}, False),
+        ({**REPLICATED, **PORT, "volumes": ["data:/x:ro", "/run/a.sock:/a.sock"]}, False),
         ({"image": "app:1"}, True),
         ({"image": "app:1", **PORT, "volumes": ["data:/x"]}, True),
         ({"image": "app:1", **PORT, "volumes": ["/srv/uploads:/x"]}, True),
@@ -44,6 +48,9 @@ def test_the_user_can_say_that_there_is_no_state(tmp_path):
         ("/srv/db:/var/lib/mysql", ("folder /srv/db",)),
         ("/var/lib/mysql", ("unnamed volume at /var/lib/mysql",)),
         ("/srv/up:/var/www/uploads", ("folder /srv/up",)),
+        ("/srv/films:/config", ("folder /srv/films",)),
+        ("/srv/tls:/etc/letsencrypt", ("folder /srv/tls",)),
+        ("/srv/app.db:/app/app.db", ("folder /srv/app.db",)),
         ("./nginx:/etc/nginx", ()),
         ("/mnt/nfs/db:/var/lib/mysql", ()),
         ("/storage/db:/var/lib/mysql", ()),
@@ -85,9 +92,28 @@ def test_services_that_are_meant_to_end_are_left_out(tmp_path):
         "cron": {"image": "app:1", "deploy": {"replicas": 0}},
         "web": restarted(condition="none") | PORT,
     }
-    assert set(left_out(subject_of(tmp_path, services))) == {"migrate", "prune", "cron"}
+    subject = subject_of(tmp_path, services)
+    assert (set(left_out(subject)), set(assumed_to_end(subject))) == (
+        {"cron"},
+        {"migrate", "prune"},
+    )
     told = subject_of(tmp_path, services, audit={"one_shot": ["worker"]})
     assert set(left_out(told)) == {"worker", "cron"}
+    assert assumed_to_end(told) == {}
+
+
+@pytest.mark.parametrize(
+    "policy", [{"condition": "on-failure"}, {"condition": "none"}, {"delay": "1h"}]
+)
+def test_no_assumption_skips_a_service_with_data(tmp_path, policy):
+    common = {"command": "--init-file /init.sql", "deploy": {"restart_policy": policy}}
+    services = {
+        "volume": {"image": "mysql:8", "volumes": ["data:/var/lib/mysql"], **common},
+        "container": {"image": "mysql:8", **common},
+        "directory": {"image": "app:1", "volumes": ["/srv/app:/config"], **common},
+        "nothing": {"image": "app:1", **common},
+    }
+    assert set(assumed_to_end(subject_of(tmp_path, services))) == {"nothing"}
 
 
 def test_customers_reach_what_is_called_and_operators_the_dashboards(tmp_path):
