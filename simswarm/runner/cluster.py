@@ -51,6 +51,7 @@ from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.text.files import NamedFiles
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError
 from simswarm.swarm.base.time import SECOND, Duration, Instant, Span, duration_argument
+from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.objects import Task
 from simswarm.worlds.sim.machine.engine import Fate
 
@@ -459,7 +460,7 @@ def _warn_of_misspelt_images(scenario: Scenario) -> None:
     Other names, and other tags of the stack's images, may be meant for later commands.
     """
     used = [service.task.container.image for service in scenario.services]
-    repositories = {image.rpartition(":")[0] for image in used if ":" in image}
+    repositories = set(map(repository, used))
     for name, note in unused_image_notes(scenario).items():
-        if did_you_mean(name, used) and name.rpartition(":")[0] not in repositories:
+        if did_you_mean(name, used) and repository(name) not in repositories:
             warnings.warn(note, stacklevel=3)

@@ -14,9 +14,8 @@ from simswarm.runner.sim_settings import simulated_image
 from simswarm.scenario.model import ImageBehaviour, Scenario, actions
 from simswarm.scenario.model.images import plain_name
 from simswarm.swarm.base.errors import InvalidSpec
-from simswarm.swarm.model.image_names import tagged
+from simswarm.swarm.model.image_names import is_same_image, tagged
 from simswarm.worlds.sim.machine.engine import Engine
-from simswarm.worlds.sim.machine.images import entry_name
 from simswarm.worlds.sim.machine.node_images import short_id
 from simswarm.worlds.sim.world import World
 
@@ -55,7 +54,7 @@ class ImageEvents:
         tag = name.partition("@")[0] if name in self._pushed else None
         for action in self._changes.values():
             for changed, change in action.images.items():
-                if changed == name or tagged(changed) == tag:
+                if is_same_image(changed, name) or tagged(changed) == tag:
                     behaviour = behaviour.changed(change)
         self._world.set_image(name, simulated_image(behaviour))
 
@@ -65,7 +64,7 @@ class ImageEvents:
         described = []
         for name, change in action.images.items():
             image = self._world.registry.push(name, self._world.now)
-            first = self._scenario.image(entry_name(name, self._scenario.images))
+            first = self._scenario.image(name)
             self._pushed[image.name] = first.without_faults().changed(change)
             self._set_behaviour(image.name)
             described.append(f"{plain_name(name)} (digest {short_id(image.digest)})")

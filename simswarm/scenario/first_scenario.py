@@ -30,6 +30,7 @@ from simswarm.scenario.model.traffic import CheckingBalancer
 from simswarm.scenario.services import KnownService, Services
 from simswarm.swarm.base.printable import printable
 from simswarm.swarm.base.time import format_duration
+from simswarm.swarm.model.image_names import is_same_image
 from simswarm.swarm.model.specs import Replicated
 from simswarm.worlds.sim.machine.images import LISTEN, ImageBehaviour
 
@@ -176,6 +177,7 @@ class _Writer:
             if self._shows_variable(image):
                 hidden.append(service.name)
             else:
+                image = next((entry for entry in entries if is_same_image(entry, image)), image)
                 entries.setdefault(image, dict(times)).update({} if service.is_job else server)
                 entries[image].update(self._assumed.get("images", {}).get(image, {}))
         yield "# listen: the time until it accepts connections; `never` if it is no server."

@@ -10,6 +10,7 @@ import re
 
 from simswarm.scenario.services import KnownService
 from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.specs import ServiceSpec
 
 TRAEFIK_REFRESH: Duration = 15 * SECOND
@@ -28,8 +29,7 @@ _ONLY_ENABLED = re.compile(r"exposedbydefault[= ]false")
 
 def image_name(service: KnownService) -> str:
     """Return the name of a service's image without registry, path and tag: `traefik`."""
-    image = service.spec.task.container.image
-    return image.partition("@")[0].rpartition("/")[2].partition(":")[0]
+    return repository(service.spec.task.container.image).rpartition("/")[2]
 
 
 def program(service: KnownService) -> str:

@@ -17,9 +17,9 @@ from simswarm.runner.results.result import Json
 from simswarm.runner.sim_settings import simulated_image
 from simswarm.runner.waiting import longest
 from simswarm.scenario.loading.write import as_file
-from simswarm.scenario.model import ImageBehaviour
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, format_duration
 from simswarm.swarm.base.values import label
+from simswarm.swarm.model.image_names import is_same_image, repository
 from simswarm.swarm.model.specs import Resources, RestartCondition, UpdateConfig, UpdateOrder
 from simswarm.worlds.sim.machine.images import entry_name
 
@@ -286,10 +286,9 @@ class Setup:
                 found[name]["state"] = {"quorum": members} if members[1:] else "quorum"
         return found
 
-    def _image(self, service: str) -> tuple[str, ImageBehaviour]:
-        scenario = self.subject.scenario
-        name = entry_name(self.profiles[service].spec.task.container.image, scenario.images)
-        return name, scenario.image(name)
+    def _image(self, service: str) -> str:
+        image = self.profiles[service].spec.task.container.image
+        return entry_name(image, self.subject.scenario.images)
 
     def start_up_time(self, service: str) -> Duration:
         """Return the longest time from the start of a service's container until it is ready."""
@@ -298,11 +297,11 @@ class Setup:
 
     def _new_image(self, release: Experiment) -> str:
         assert isinstance(release, Release)
-        path, slash, name = self._image(release.service)[0].partition("@")[0].rpartition("/")
-        return f"{path}{slash}{name.partition(':')[0]}:{release.kind}-release"
+        image = self.profiles[release.service].spec.task.container.image
+        return f"{repository(image)}:{release.kind}-release"
 
     def _released(self, release: Release, images: Mapping[str, Json]) -> Json:
-        keys = dict(images.get(self._image(release.service)[0], {}))
+        keys = dict(images.get(self._image(release.service), {}))
         listen = release.listen and format_duration(release.listen)
         if release.kind == "broken":
             listen, keys["exit"] = "never", {"after": format_duration(BROKEN_FOR), "code": 1}
@@ -321,7 +320,11 @@ class Setup:
             case Release(service):
                 # `docker stack deploy` updates all members of a quorum at once
                 members = self.profiles[service].quorum or (service,)
-                alike = [name for name in members if self._image(name) == self._image(service)]
+                alike = [
+                    name
+                    for name in members
+                    if is_same_image(self._image(name), self._image(service))
+                ]
                 for name in alike:
                     moment = start if name == service else {"at": start["at"]}
                     yield {

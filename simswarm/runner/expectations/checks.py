@@ -14,7 +14,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import Any
 
-from simswarm.docker.units import plain_image
 from simswarm.runner.expectations.availability import Available
 from simswarm.runner.expectations.checker import (
     AlwaysChecker,
@@ -25,6 +24,7 @@ from simswarm.runner.expectations.checker import (
 from simswarm.runner.expectations.converged import Converged
 from simswarm.runner.expectations.data_kept import DataKept
 from simswarm.runner.state.gossip_tables import first_difference
+from simswarm.runner.state.ground_truth import runs_image
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.variables import snapshot, update_word
 from simswarm.runner.state.view import ClusterView
@@ -72,7 +72,7 @@ def measure(check: Any, view: ClusterView, resolver: Resolver) -> int | None:
             if image is None:
                 return known.running
             counts = known.images.items()
-            return sum(count for one, count in counts if image in (one, plain_image(one)))
+            return sum(count for actual, count in counts if runs_image(actual, image))
         case model.Spread():
             return _imbalance(check, view)
         case model.Placement():

@@ -26,6 +26,7 @@ from simswarm.worlds.live.guest import orders
 from simswarm.worlds.live.stand_in.role import CALL_PORT, Application, Call, Callee
 from simswarm.worlds.live.supervisor.real_time import RealTimeWorld
 from simswarm.worlds.sim.distributions import U32, sampler
+from simswarm.worlds.sim.machine.images import entry_name
 from simswarm.worlds.sim.traffic.requests import BY_PORT
 
 if TYPE_CHECKING:
@@ -106,9 +107,8 @@ def image_names(scenario: Scenario, services: Iterable[KnownService]) -> list[st
 
 def real_name(image: str, scenario: Scenario) -> str:
     """Return the name under which the user's engine would have an image: see `x-live.images`."""
-    replacements, plain = scenario.x_live.images, plain_name(image)
-    names = (image, plain, f"{plain}:latest")
-    return next((replacements[name] for name in names if name in replacements), image)
+    replacements = scenario.x_live.images
+    return replacements.get(entry_name(image, replacements), image)
 
 
 def containers_of(service: KnownService) -> list[ContainerSpec]:

@@ -21,6 +21,7 @@ from typing import NamedTuple
 from simswarm.docker.units import plain_image
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.model.image_names import is_same_image
 from simswarm.worlds.sim.machine.registry import first_image
 
 
@@ -52,6 +53,11 @@ class Container:
         """True while it accepts connections."""
         self.is_bound = True
         """False if its start was interrupted, so that it never gets its service's requests."""
+
+
+def runs_image(actual: str, wanted: str) -> bool:
+    """Return True if a task's image is the wanted one, which may leave out the digest."""
+    return is_same_image(actual, wanted) or is_same_image(plain_image(actual), wanted)
 
 
 class LeaderChange(NamedTuple):
@@ -141,7 +147,7 @@ class GroundTruth:
         if image is None:
             return self.healthy.get(service, 0)
         return sum(
-            container.healthy and image in (container.image, plain_image(container.image))
+            container.healthy and runs_image(container.image, image)
             for container in self.containers.values()
             if container.service == service
         )

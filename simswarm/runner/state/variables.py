@@ -23,6 +23,7 @@ from simswarm.runner.state.committed import NodeFacts, ServiceFacts
 from simswarm.runner.state.gossip_tables import false_tombstones, first_difference
 from simswarm.runner.state.requests import WHOLE_RUN
 from simswarm.runner.state.view import ClusterView
+from simswarm.swarm.model.image_names import tagged
 from simswarm.swarm.model.objects import Task, TaskState, UpdateState, UpdateStatus
 
 Compute: TypeAlias = Callable[[ClusterView, Any], Any]
@@ -146,7 +147,8 @@ def _image(service: ServiceFacts) -> str:
 def _tasks_by_image(view: ClusterView, service: ServiceFacts) -> dict[str, int]:
     counts: dict[str, int] = {}
     for image, count in service.images.items():
-        counts[plain_image(image)] = counts.get(plain_image(image), 0) + count
+        name = tagged(plain_image(image))
+        counts[name] = counts.get(name, 0) + count
     return counts
 
 
@@ -162,7 +164,7 @@ _SERVICE: dict[str, Compute] = {
     "updating": lambda view, service: service.updating,
     "update_state": lambda view, service: update_word(service.update),
     "update_message": lambda view, service: service.update.message if service.update else "",
-    "image": lambda view, service: plain_image(_image(service)),
+    "image": lambda view, service: tagged(plain_image(_image(service))),
     "digest": lambda view, service: _image(service).partition("@")[2],
     "versions": lambda view, service: view.truth.count_versions(service.name),
     "images": _tasks_by_image,

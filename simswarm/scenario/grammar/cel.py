@@ -26,6 +26,7 @@ from typing import Annotated, Any, TypeAlias
 from simswarm.scenario.grammar.celcost import MACROS, MAX_STEPS, Token, steps
 from simswarm.scenario.grammar.forms import CustomSyntax, describe, invalid, shorten
 from simswarm.swarm.base.values import Value
+from simswarm.swarm.model.image_names import tagged
 
 # `cel` imports its own command line, which takes longer to load than the rest of simswarm.
 sys.modules["cel.cli"] = ModuleType("cel.cli")
@@ -46,6 +47,16 @@ _TOKEN = re.compile(
     re.VERBOSE | re.DOTALL,
 )
 _KEYWORDS = ("true", "false", "null", "in")
+_IMAGE = r"""(?:'[\w./:@-]+'|"[\w./:@-]+")"""
+_SERVICE = r"services(?:\.\w+|\[[^\]]*\])"
+_IMAGE_LITERALS = re.compile(
+    rf"""\.image \s* [=!]= \s* {_IMAGE} (?!\s*[+.])
+       | \.image \s+ in \s* \[ (?:{_IMAGE}|[\s,])* \]
+       | \.images \[ \s* {_IMAGE} \s* \]
+       | (?:^|[(,&|]) \s* {_IMAGE} (?= \s* (?:[=!]=|in) \s* {_SERVICE}\.images?\b(?!\.) )
+    """,
+    re.VERBOSE,
+)
 _POSITION = re.compile(r"ERROR: <input>:(\d+):(\d+): (.*)")
 
 
@@ -67,14 +78,16 @@ class _Leaf:
 
     def __init__(self, source: str, offset: int, paths: tuple[Path, ...]) -> None:
         self.source, self.offset, self.paths = source, offset, paths
-        self._program = cel.compile(source)
+        normalized = _normalize_images(source)
+        self._program = cel.compile(normalized)
+        self._read = _paths([token for token in _tokens(normalized) if token.kind != "space"])
         self._known: dict[str, Any] | None = None
         self._result = False
 
     def evaluate(self, snapshot: Mapping[str, Any]) -> bool:
         """Return True if it holds; False where something that it names doesn't exist."""
         variables: dict[str, Any] = {}
-        for path in self.paths:
+        for path in self._read:
             _copy(snapshot, variables, path)
         if variables != self._known:
             self._result = self._run(variables) is True
@@ -190,6 +203,15 @@ class Condition:
         leaf = _Leaf(self.source[start:end], start, tuple(_paths(tokens)))
         self._leaves.append(leaf)
         return leaf.evaluate
+
+
+def _normalize_images(source: str) -> str:
+    """Spell the literals that are compared with `image` or `images` as the swarm spells them."""
+
+    def respell(literal: re.Match[str]) -> str:
+        return repr(tagged(literal[0][1:-1]))
+
+    return _IMAGE_LITERALS.sub(lambda found: re.sub(_IMAGE, respell, found[0]), source)
 
 
 def _compile_whole(source: str) -> None:

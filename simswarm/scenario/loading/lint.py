@@ -48,6 +48,7 @@ from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.controlapi.validation import validate_service_spec
 from simswarm.swarm.model.constraints import node_matches
+from simswarm.swarm.model.image_names import is_same_image
 from simswarm.swarm.model.objects import Node
 from simswarm.swarm.model.specs import (
     Availability,
@@ -236,7 +237,8 @@ def unused_images(scenario: Scenario) -> Iterator[tuple[str, Path, str]]:
             entries += [(name, ("events", index, verb, name)) for name in action.images]
     for name, path in entries:
         # an entry with a digest applies only to services that name this digest
-        if not (name in used if "@" in name else plain_name(name) in known):
+        is_named = any(is_same_image(name, image) for image in used)
+        if not (is_named if "@" in name else plain_name(name) in known):
             hint = did_you_mean(name, used) or "write the image as the service does, with its tag"
             yield name, path, hint
 

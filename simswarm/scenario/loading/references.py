@@ -45,6 +45,7 @@ from simswarm.scenario.model.expect import KINDS, Availability, expectation_name
 from simswarm.scenario.model.traffic import Flow, flow_names
 from simswarm.scenario.services import Services
 from simswarm.swarm.base.errors import Unsupported
+from simswarm.swarm.model.image_names import tagged
 from simswarm.worlds.sim.traffic.requests import ERRORS
 from simswarm.yamltext import Path
 
@@ -145,6 +146,7 @@ def reference_problems(reading: Reading) -> list[Problem]:
     """Return an error for every invalid reference in a scenario."""
     checker = _Checker(reading)
     checker.begin()
+    checker.check_image_entries()
     checker.valid_commands()
     checker.events()
     checker.cycles()
@@ -172,6 +174,15 @@ class _Checker:
         if scenario.begin is not None and not scenario.cluster.formed:
             message = "a swarm that isn't formed can't converge before the events begin"
             self._report("E125", message, ("begin",), "leave out begin or formed: false")
+
+    def check_image_entries(self) -> None:
+        """Report two spellings of one image that describe it differently."""
+        images, spellings = self._reading.scenario.images, dict[str, str]()
+        for name, behaviour in images.items():
+            first = spellings.setdefault(tagged(name), name)
+            if images[first] != behaviour:
+                message = f"'{name}' and '{first}' are the same image, but their entries differ"
+                self._report("E125", message, ("images", name), "merge the two entries")
 
     def valid_commands(self) -> None:
         """Report an `x-commands` that nothing would check."""

@@ -12,6 +12,7 @@ from simswarm.scenario.grammar.durations import Distribution, Fixed, Spread, Spr
 from simswarm.scenario.grammar.forms import FrozenModel, ShorthandModel
 from simswarm.scenario.grammar.quantities import AnyText, Integer
 from simswarm.swarm.base.time import MILLISECOND, SECOND
+from simswarm.swarm.model.image_names import tagged
 from simswarm.worlds.sim.machine.images import Sigterm
 
 Pull = Annotated[Distribution | Literal["missing"], SpreadOr("missing", "there is no such image")]
@@ -96,5 +97,5 @@ class ImageBehaviour(FrozenModel):
 
 
 def plain_name(image: str) -> str:
-    """Return an image's name without its digest and the tag `latest`."""
-    return image.partition("@")[0].removesuffix(":latest")
+    """Return an image's name without the default registry, its digest and the tag `latest`."""
+    return tagged(image.partition("@")[0]).removesuffix(":latest")

@@ -225,10 +225,10 @@ class Scenario(Located):
 
     def image(self, name: str) -> ImageBehaviour:
         """Return the behaviour of an image's containers from the start of the run."""
-        return self.images.get(name, ImageBehaviour())
+        return self.images.get(entry_name(name, self.images), ImageBehaviour())
 
     def behaviour(self, spec: ServiceSpec) -> ImageBehaviour:
         """Return the behaviour of a service's containers from the start of the run."""
-        image = self.image(entry_name(spec.task.container.image, self.images))
+        image = self.image(spec.task.container.image)
         known = {} if self.copy_of is None else self.copy_of.services
         return known.get(spec.name, CopiedService()).behaviour(image)

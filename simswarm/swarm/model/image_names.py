@@ -6,6 +6,7 @@ Source: docker/distribution reference (normalize.go, reference.go).
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 from typing import NamedTuple
 
 IMAGE_NAME_LIMIT = 255
@@ -47,6 +48,7 @@ def reference_error(text: str) -> str:
     return "invalid reference format"
 
 
+@lru_cache(maxsize=1024)
 def tagged(text: str) -> str:
     """Return an image's name as docker sends it: with the tag `latest` if it has neither tag nor
     digest, and without the default registry. A name that isn't valid stays as it is."""
@@ -63,6 +65,14 @@ def tagged(text: str) -> str:
 def repository(text: str) -> str:
     """Return an image's name as `tagged` does, but without tag and digest."""
     return tagged(text.partition("@")[0]).rpartition(":")[0]
+
+
+def is_same_image(first: str, second: str) -> bool:
+    """Return True for two spellings of one reference. Beside a digest, Docker ignores the tag."""
+    digest = first.partition("@")[2]
+    if digest != second.partition("@")[2]:
+        return False
+    return repository(first) == repository(second) if digest else tagged(first) == tagged(second)
 
 
 def _parsed(text: str) -> _ImageName | None:

@@ -14,6 +14,7 @@ from collections.abc import Sequence
 
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError, Unavailable
 from simswarm.swarm.base.values import replace
+from simswarm.swarm.model.image_names import tagged
 from simswarm.userfiles import write_file
 from simswarm.worlds.live.guest import engine_api
 from simswarm.worlds.live.guest.boot import DISK
@@ -25,12 +26,6 @@ from simswarm.worlds.sim.machine.images import CannotCreate, CannotStart, Missin
 
 ATTEMPTS = 5
 _INVALID_NAME = ("invalid reference format", "invalid tag format", "repository name")
-
-
-def full_name(name: str) -> str:
-    """Return the one spelling of an image's name: with its tag, without Docker Hub's prefix."""
-    name = name.removeprefix("docker.io/").removeprefix("library/")
-    return name if ":" in name.rpartition("/")[2] else f"{name}:latest"
 
 
 def source_of(image: Image, *, was_pulled: bool) -> str:
@@ -65,11 +60,11 @@ class Images:
 
     def named(self, name: str) -> Image | None:
         """Return the image with this name in any spelling."""
-        return self._images.get(full_name(name))
+        return self._images.get(tagged(name))
 
     def mark_pulled(self, name: str) -> None:
         """Note that a container was created from an image."""
-        self._pulled.add(full_name(name))
+        self._pulled.add(tagged(name))
 
     async def use(self, order: UseImages) -> None:
         """Add or change images. If the engine is down, it gets them when it is back.
@@ -81,7 +76,7 @@ class Images:
         for image in order.images:
             if order.only_adds and (known := self.named(image.name)):
                 image = replace(known, programs=tuple(sorted({*known.programs, *image.programs})))
-            self._images[full_name(image.name)] = image
+            self._images[tagged(image.name)] = image
         try:
             await self._update_unless_down()
         except SimswarmError:
@@ -173,5 +168,5 @@ async def _tag(name: str, source: str) -> None:
 def _repository_and_tag(name: str) -> tuple[str, str]:
     """Split a full name. A digest can't be a tag, so one is made from it."""
     plain, _, digest = name.partition("@")
-    repository, _, tag = full_name(plain).rpartition(":")
+    repository, _, tag = tagged(plain).rpartition(":")
     return repository, hashlib.sha256(digest.encode()).hexdigest() if digest else tag

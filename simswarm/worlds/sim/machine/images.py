@@ -10,13 +10,13 @@ Not here: the engine (`engine.py`), tags and digests (`registry.py`).
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container
+from collections.abc import Collection
 from typing import Literal, TypeAlias
 
 from simswarm.swarm.base.engine import ContainerConfig
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 from simswarm.swarm.base.values import Value, replace
-from simswarm.swarm.model.image_names import tagged
+from simswarm.swarm.model.image_names import is_same_image, tagged
 from simswarm.worlds.sim.distributions import Distribution, Fixed
 
 CREATE_TIME: Duration = 50 * MILLISECOND
@@ -137,7 +137,7 @@ class Images:
 
     def set(self, name: str, behaviour: ImageBehaviour) -> None:
         """Change an image's behaviour for the next pull, start, …, not for running containers."""
-        self._behaviours[name] = behaviour
+        self._behaviours[_find_spelling(name, self._behaviours) or name] = behaviour
         self.revision += 1
 
     def of(self, name: str) -> ImageBehaviour:
@@ -168,16 +168,17 @@ class Images:
         return self.runs_commands and not is_seen
 
 
-def entry_name(image: str, entries: Container[str]) -> str:
-    """Return the entry that describes an image; if there is none, its name without a digest."""
+def entry_name(image: str, entries: Collection[str]) -> str:
+    """Return the entry that describes an image, however either is spelt.
+
+    An entry for the digest takes precedence over one for the tag. Without any entry, return the
+    image's name without its digest.
+    """
+    plain = image.partition("@")[0]
+    return _find_spelling(image, entries) or _find_spelling(plain, entries) or plain
+
+
+def _find_spelling(image: str, entries: Collection[str]) -> str | None:
     if image in entries:
         return image
-    plain = image.partition("@")[0]
-    return _other_name(plain) if plain not in entries and _other_name(plain) in entries else plain
-
-
-def _other_name(plain: str) -> str:
-    """Return the same image's name with or without the default tag."""
-    if plain.endswith(":latest"):
-        return plain.removesuffix(":latest")
-    return plain if ":" in plain.rpartition("/")[2] else f"{plain}:latest"
+    return next((entry for entry in entries if is_same_image(entry, image)), None)

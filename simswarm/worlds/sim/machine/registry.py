@@ -18,7 +18,7 @@ from hashlib import sha256
 from simswarm.swarm.base.errors import NotFound, Unavailable
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import Value
-from simswarm.swarm.model.image_names import repository, tagged
+from simswarm.swarm.model.image_names import is_same_image, repository, tagged
 from simswarm.worlds.sim.machine.images import ImageBehaviour, Images, Missing
 
 
@@ -86,9 +86,8 @@ class Registry:
             return self._pushed[digest]
         firsts = (first_image(entry) for entry in self.images.names if "@" not in entry)
         described = (one for one in firsts if one.digest == digest)
-        return (
-            first_image(name) if name in self.images.names else next(described, first_image(name))
-        )
+        has_entry = any(is_same_image(name, entry) for entry in self.images.names)
+        return first_image(name) if has_entry else next(described, first_image(name))
 
     def behaviour_of(self, name: str) -> ImageBehaviour:
         """Return the behaviour of the image that a name stands for now."""
