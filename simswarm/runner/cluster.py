@@ -462,5 +462,6 @@ def _warn_of_misspelt_images(scenario: Scenario) -> None:
     used = [service.task.container.image for service in scenario.services]
     repositories = set(map(repository, used))
     for name, note in unused_image_notes(scenario).items():
-        if did_you_mean(name, used) and repository(name) not in repositories:
+        is_other_tag = ":" in name.rpartition("/")[2] and repository(name) in repositories
+        if did_you_mean(name, used) and not is_other_tag:
             warnings.warn(note, stacklevel=3)

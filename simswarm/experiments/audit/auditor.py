@@ -23,11 +23,12 @@ from simswarm.experiments.audit.experiments import (
     Patch,
     Release,
     Setup,
+    describe,
 )
 from simswarm.experiments.audit.findings import Finding, Key, findings
 from simswarm.experiments.audit.fixes import UNSAFE, Changes, Proposal, changes, proposals
 from simswarm.experiments.audit.observation import Observation, observe
-from simswarm.experiments.audit.profiles import assumed_to_end, left_out, profiles
+from simswarm.experiments.audit.profiles import assumed_to_end, find_oversized, left_out, profiles
 from simswarm.experiments.audit.report import Entry, Fix, Report, assumptions, effects
 from simswarm.experiments.audit.subject import Subject, read_subject
 from simswarm.experiments.executor import process_pool, result_of
@@ -222,6 +223,7 @@ def _prepare(subject: Subject) -> Examination:
         name: f"{reason}; list it under audit.one_shot, or write one_shot: [] to audit it (--on)"
         for name, reason in assumed_to_end(subject).items()
     }
+    skipped |= find_oversized(subject)
     unchecked = [f"{name}, since it {reason}" for name, reason in skipped.items()]
     return Examination(_setup(subject.without(skipped)), unchecked=unchecked)
 
@@ -236,17 +238,13 @@ def _reason_to_accept(finding: Finding, accepted: Sequence[Acceptance]) -> str:
 
 
 def _doubts(exam: Examination) -> Iterator[str]:
-    """Describe the experiments that didn't come to their end."""
+    """Describe the experiments without a result; those with the same reason share a line."""
+    by_doubt: dict[str, list[str]] = {}
     for experiment, seen in exam.observations.items():
-        if seen.doubt and experiment == Patch():
-            yield f"patching all nodes: {seen.doubt}"
-        elif seen.doubt:
-            what = (
-                f"a {experiment.kind} release of {experiment.service}"
-                if isinstance(experiment, Release)
-                else "an experiment"
-            )
-            yield f"{what}: {seen.doubt}"
+        if seen.doubt:
+            by_doubt.setdefault(seen.doubt, []).append(describe(experiment))
+    for doubt, names in by_doubt.items():
+        yield f"{', '.join(dict.fromkeys(names))}: {doubt}"
 
 
 def _open_questions(exam: Examination) -> Iterator[str]:
@@ -291,8 +289,16 @@ def _withdrawn(
     for key, proposal in chosen.items():
         if baseline is None or key[1] not in baseline.services:
             yield key, f"none: with {proposal.words}, it never runs"
+        elif doubt := _find_new_doubt(before[key], first, trial):
+            yield key, f"{proposal.words} may help, but its trial has no result: {doubt}"
         elif key in after and not _is_better(after[key], before[key]):
             yield key, f"none: {proposal.words} was tried, and doesn't help"
+
+
+def _find_new_doubt(finding: Finding, first: Examination, trial: Examination) -> str | None:
+    """Return why a trial can't show that a finding is gone; None if it can."""
+    before, after = (exam.observations.get(finding.experiment) for exam in (first, trial))
+    return after.doubt if after and after.doubt and not (before and before.doubt) else None
 
 
 def _is_better(after: Finding, before: Finding) -> bool:

@@ -112,12 +112,12 @@ class Checks:
         experiment, seen = self.experiment, self._seen
         if not seen.has_begun and experiment != Baseline():
             return
-        if isinstance(experiment, Crash) and not seen.leader:
+        if isinstance(experiment, Crash) and seen.is_conclusive and not seen.leader:
             yield None, self._no_leader(experiment)
         for name, effect in seen.services.items():
             profile = self.setup.profiles[name]
             yield from ((name, weakness) for weakness in self._of_data(profile, effect))
-            if (weakness := self._of_service(profile, effect)) is not None:
+            if seen.is_conclusive and (weakness := self._of_service(profile, effect)) is not None:
                 yield name, weakness
 
     def _of_service(self, profile: Profile, effect: Effect) -> Weakness | None:
@@ -257,7 +257,7 @@ class Checks:
         times = (
             seen.services[name].down
             for one, seen in self.observations.items()
-            if isinstance(one, Crash) and seen.has_begun and leader not in one.nodes
+            if isinstance(one, Crash) and not seen.doubt and leader not in one.nodes
         )
         return max(times, default=0)
 

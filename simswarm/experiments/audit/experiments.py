@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal, NamedTuple, TypeAlias
 
+from simswarm.experiments.audit.evidence import Fault, ImageRuns, NodesFail
 from simswarm.experiments.audit.observation import FAULT, Job, Observation
 from simswarm.experiments.audit.profiles import Profile
 from simswarm.experiments.audit.subject import Subject
@@ -97,6 +98,21 @@ class Exits:
 
 
 Experiment: TypeAlias = Baseline | Crash | Patch | Release | Exits
+
+
+def describe(experiment: Experiment) -> str:
+    """Name an experiment for a report: `a broken release of web`."""
+    match experiment:
+        case Baseline():
+            return "the start of the stack"
+        case Crash(is_after_patch=is_after_patch):
+            return f"the failure of {experiment.words}{' after a patch' if is_after_patch else ''}"
+        case Patch():
+            return "patching all nodes"
+        case Release(service, kind):
+            return f"a {kind} release of {service}"
+        case Exits(service, code):
+            return f"an exit of {service} with code {code}"
 
 
 @dataclass(frozen=True)
@@ -207,13 +223,20 @@ class Setup:
         watched = [self.profiles[name] for name in names or self.profiles]
         expect = [self.is_up(experiment, one.name) for one in watched]
         expect += [self.keeps_data(experiment, one.name) for one in watched if one.storage.local]
-        is_broken = isinstance(experiment, Release) and experiment.kind == "broken"
         return Job(
             as_file({**self.scenario(experiment), "expect": expect}),
             tuple(one.name for one in watched),
-            is_release=isinstance(experiment, Release),
-            broken_image=self._new_image(experiment) if is_broken else "",
+            self._describe_fault(experiment),
         )
+
+    def _describe_fault(self, experiment: Experiment) -> Fault | None:
+        match experiment:
+            case Release(service, kind, listen):
+                listens_after = None if kind == "broken" else listen or 0
+                return ImageRuns(service, self._new_image(experiment), listens_after)
+            case Crash(nodes, gathered=gathered):
+                return NodesFail(nodes, gathered)
+        return None
 
     def is_up(self, experiment: Experiment, service: str) -> Json:
         """Return the expectation that a service is never down."""

@@ -26,6 +26,7 @@ from simswarm.scenario.loading.node_traits import nodes_of
 from simswarm.scenario.model import Flow
 from simswarm.scenario.model.applications import Application, Quorum
 from simswarm.scenario.services import KnownService, Services
+from simswarm.swarm.base.time import MINUTE, format_duration
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.specs import (
     Replicated,
@@ -33,6 +34,7 @@ from simswarm.swarm.model.specs import (
     ServiceSpec,
     task_count,
 )
+from simswarm.worlds.sim.machine.health import first_health_result
 
 _QUORUM = re.compile("etcd|(cp-)?zookeeper|consul|cockroach|rqlite")
 _NAMES_NODE = re.compile(r"node\.(hostname|id)\s*==", re.IGNORECASE)
@@ -41,6 +43,9 @@ _TOOL = re.compile(
     "|cadvisor|exporter|swarmpit|dozzle|mailhog|flower|unsee"
 )
 """Programs that operators use, and customers don't."""
+MAX_REPLICAS = 100
+MAX_FIRST_PROBE = 10 * MINUTE
+"""Every experiment waits for a task's first health check, most of them several times."""
 
 
 @dataclass(frozen=True)
@@ -150,6 +155,25 @@ def assumed_to_end(subject: Subject) -> dict[str, str]:
         )
         if profile.route is None and not has_data and (reason := guess_why_it_ends(service)):
             found[name] = reason
+    return found
+
+
+def find_oversized(subject: Subject) -> dict[str, str]:
+    """Return the services that would make every experiment exceed its limit, with the reason."""
+    found = {}
+    for spec in subject.scenario.services:
+        health, replicas = spec.task.container.health, task_count(spec.mode) or 0
+        first_probe = 0 if health is None or health.is_off else first_health_result(health, 0)[0]
+        if replicas > MAX_REPLICAS:
+            found[spec.name] = (
+                f"has {replicas:,} replicas, and the limit is {MAX_REPLICAS}; "
+                "lower the number in a second file: stack.yml,fewer.yml"
+            )
+        elif first_probe > MAX_FIRST_PROBE:
+            found[spec.name] = (
+                f"waits {format_duration(first_probe)} for its first health check, and the limit "
+                f"is {format_duration(MAX_FIRST_PROBE)}; shorten the check's interval"
+            )
     return found
 
 

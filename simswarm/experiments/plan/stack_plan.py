@@ -18,6 +18,7 @@ from simswarm.docker.compose.model import NetworkConfig
 from simswarm.docker.compose.stacks import declared_secrets_and_configs
 from simswarm.experiments.plan.cluster import cluster_size, for_assumed_cluster
 from simswarm.experiments.plan.names import with_stack_name
+from simswarm.experiments.work_limit import check_work_limit
 from simswarm.report.left_data import left_data
 from simswarm.runner.results.result import Json
 from simswarm.runner.runner import Progress, ScenarioRunner
@@ -36,12 +37,14 @@ from simswarm.swarm.base.words import plural
 from simswarm.swarm.manager.ca.bootstrap import INGRESS, PREDEFINED
 from simswarm.swarm.model.constraints import node_matches, parse
 from simswarm.swarm.model.secrets_configs import KINDS
-from simswarm.swarm.model.specs import GlobalJob, Replicated, ReplicatedJob, ServiceSpec
+from simswarm.swarm.model.specs import GlobalJob, Replicated, ReplicatedJob, ServiceSpec, task_count
 from simswarm.swarm.model.volumes import node_data
 from simswarm.userfiles import open_file
 
 SETTLING: Duration = 30 * MINUTE
 """Time limit for the convergence of each stack."""
+MAX_REPLICAS = 2_000
+"""Of one service. Its tasks are created in one step, which no other limit can interrupt."""
 CHANGE = "change"
 _EMPTY = "simswarm: 1\nname: plan\n"
 NO_VARIABLES: Mapping[str, str] = {}
@@ -123,7 +126,8 @@ def plan_change(
         client: The version of docker's client, if not that of `on`.
 
     Raises:
-        ScenarioError: a file is wrong, or the old stack itself is refused or doesn't settle.
+        ScenarioError: a file is wrong, the old stack itself is refused or doesn't settle, or the
+            simulation reaches its limit.
     """
     old, new = ([files] if isinstance(files, Path) else files for files in (old, new))
     _check_files(*old, *new)
@@ -168,7 +172,13 @@ def plan_change(
 def _converge(runner: ScenarioRunner, progress: Progress | None) -> str:
     """Run until the swarm has converged. If it doesn't, say what it lacks, with errors of tasks."""
     start = runner.end
-    lacks = runner.run_until_converged(start + SETTLING, progress)
+
+    def on_progress(now: Instant, end: Instant) -> None:
+        check_work_limit(runner)
+        if progress is not None:
+            progress(now, end)
+
+    lacks = runner.run_until_converged(start + SETTLING, on_progress)
     if not lacks:
         view = runner.simulation.view
         containers = view.truth.containers.values()
@@ -323,6 +333,13 @@ def _deployed(files: Sequence[Path], on: Scenario | None, given: Json) -> Stack:
     """Return the stack of these files, with its external objects still external."""
     paths = [str(file.resolve()) for file in files]
     (stack,) = load_for_plan(_EMPTY, {"stack": paths, **given}).stack
+    for spec in stack.services:
+        if (replicas := task_count(spec.mode) or 0) > MAX_REPLICAS:
+            raise ScenarioError(
+                f"{','.join(map(str, files))}: {spec.name} has {replicas:,} replicas, but plan "
+                f"simulates at most {MAX_REPLICAS:,}; lower the number in a second file: "
+                "stack.yml,fewer.yml"
+            )
     return stack if on is not None else for_assumed_cluster(stack)
 
 

@@ -182,7 +182,7 @@ class _Checker:
             first = spellings.setdefault(tagged(name), name)
             if images[first] != behaviour:
                 message = f"'{name}' and '{first}' are the same image, but their entries differ"
-                self._report("E125", message, ("images", name), "merge the two entries")
+                self._report("E003", message, ("images", name), "merge the two entries")
 
     def valid_commands(self) -> None:
         """Report an `x-commands` that nothing would check."""
