@@ -19,7 +19,7 @@ from simswarm.experiments.executor import process_pool
 from simswarm.experiments.sweep.job import BUG, Cell, Job, run_job
 from simswarm.experiments.sweep.sweep import sample
 from simswarm.report.figure import COLOURS, FAULT, Drawing, new_figure
-from simswarm.report.sample import Sample
+from simswarm.report.sample import Sample, format_bound
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
 from simswarm.userfiles import write_file
@@ -31,8 +31,9 @@ if TYPE_CHECKING:
 NAME = "convergence-time"
 SCENARIO = "scenarios/teaching/16-zone-outage.yaml"
 LIMIT = 180
-"""Seconds after the outage; a swarm that hasn't converged by then counts as "never"."""
+"""Seconds after the outage; a longer time to converge is censored."""
 CHANGES = {
+    "until": f"{30 + LIMIT + 10}s",  # the outage, the limit, and the stability window
     "events": [
         {"id": "grow", "at": "1s", "scale": {"web": 9}},
         {"id": "outage", "at": "30s", "crash": "zone=a"},
@@ -100,10 +101,10 @@ leader, all tasks run, and every node that is up is ready.
 
 Each panel varies one parameter. The others stay at {base.workers} workers, {base.loss} % loss, and
 Docker's default of {base.heartbeat} s for the agents' heartbeat (`--dispatcher-heartbeat`). A run
-that hasn't converged after {limit} s counts as "never"; so does a quantile that falls among such
+that hasn't converged after {limit} s is censored; so is a quantile that falls among such
 runs. Times are simulated seconds.
 
-| parameter | value | runs | never | 10 % | median | 90 % |
+| parameter | value | runs | censored | 10 % | median | 90 % |
 | --- | ---: | ---: | ---: | ---: | ---: | ---: |
 {table}
 
@@ -141,7 +142,7 @@ def table(samples: Samples) -> list[dict]:
     """Return a row for each point of each panel; a quantile that wasn't reached is None."""
     return [
         {"parameter": panel.title, "value": value}
-        | {"runs": samples[point].size, "never": len(samples[point].waited)}
+        | {"runs": samples[point].size, "censored": len(samples[point].waited)}
         | {name: samples[point].quantile(share) for name, share in SHARES.items()}
         for panel in PANELS
         for value, point in zip(panel.values, panel.points(), strict=True)
@@ -162,17 +163,17 @@ def draw(rows: Sequence[dict]) -> Drawing:
 
 
 def _draw_panel(axes: Axes, panel: Panel, rows: Sequence[dict]) -> None:
-    def seconds(name: str, never: float) -> list[float]:
-        return [never if row[name] is None else row[name] for row in rows]
+    def seconds(name: str, censored: float) -> list[float]:
+        return [censored if row[name] is None else row[name] for row in rows]
 
     axes.plot(panel.values, seconds("median", nan), "o-", color=COLOURS[0], label="median")
     band = seconds("p10", LIMIT), seconds("p90", LIMIT)
     words = f"10 % to 90 % of {rows[0]['runs']} runs"
     axes.fill_between(panel.values, *band, color=COLOURS[0], alpha=0.2, linewidth=0, label=words)
-    never = {row["value"]: row["never"] for row in rows if row["never"]}
+    censored = {row["value"]: row["censored"] for row in rows if row["censored"]}
     words = f"runs not converged after {LIMIT} s"
-    axes.plot(list(never), [LIMIT] * len(never), "^", color=FAULT, label=words)
-    for value, count in never.items():
+    axes.plot(list(censored), [LIMIT] * len(censored), "^", color=FAULT, label=words)
+    for value, count in censored.items():
         axes.text(value, LIMIT * 1.04, str(count), color=FAULT, ha="center", fontsize=9)
     axes.set(xscale=panel.scale, xlabel=panel.title, ylim=(0, LIMIT * 1.12))
     axes.set_xticks(panel.values, [str(value) for value in panel.values])
@@ -185,8 +186,10 @@ def page(rows: Sequence[dict], origin: str) -> str:
     """Return the rows of `table` as Markdown."""
     lines = []
     for row in rows:
-        counts = [str(row[name]) for name in ("parameter", "value", "runs", "never")]
-        times = ["never" if row[name] is None else f"{row[name]:.1f}" for name in SHARES]
+        counts = [str(row[name]) for name in ("parameter", "value", "runs", "censored")]
+        times = [
+            format_bound(LIMIT) if row[name] is None else f"{row[name]:.1f}" for name in SHARES
+        ]
         lines.append(f"| {' | '.join([*counts, *times])} |")
     text = "\n".join(lines)
     return PAGE.format(

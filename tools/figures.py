@@ -158,20 +158,20 @@ def report(study: Study, found: dict[str, object], recorded: dict[str, list[floa
     lines = [f"## {study.title}", ""]
     lines += [f"`scenarios/fidelity/{study.scenario}.yaml`, {found['runs']} seeds, "
               f"{found['passed']} passed all expectations. Seconds.", ""]  # fmt: skip
-    lines.append("| figure | min | p1 | p50 | p99 | max | never | real swarm (3 runs) | inside |")
+    lines.append(
+        "| figure | min | p1 | p50 | p99 | max | censored | real swarm (3 runs) | inside |"
+    )
     lines.append("|---|---|---|---|---|---|---|---|---|")
     for row in quantile_rows(samples):
         real = recorded.get(str(row["sample"]), [])
-        inside = sum(row["min"] <= value <= row["max"] for value in real) if real else None
-        cells = [row["sample"], *(_cell(row[key]) for key in ("min", "p1", "p50", "p99", "max")),
-                 str(row["never"]), ", ".join(f"{value:.2f}" for value in sorted(real)),
+        sample = samples[str(row["sample"])]
+        inside = sum(row["min"] <= value <= max(sample.reached) for value in real) if real else None
+        shares = (1 / sample.size, 0.01, 0.5, 0.99, 1.0)
+        cells = [row["sample"], *(sample.format_quantile(share, 3) for share in shares),
+                 str(row["censored"]), ", ".join(f"{value:.2f}" for value in sorted(real)),
                  "" if inside is None else f"{inside} of {len(real)}"]  # fmt: skip
         lines.append("| " + " | ".join(str(cell) for cell in cells) + " |")
     return [*lines, ""]
-
-
-def _cell(value: object) -> str:
-    return "never" if value is None else f"{value:.3f}"
 
 
 def split_votes(samples: dict[str, Sample]) -> list[str]:

@@ -11,8 +11,10 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from simswarm.cli.exits import InvalidUsage, guarded
+from simswarm.cli.latest import find_latest
 from simswarm.cli.state import put, put_result, say
 from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.words import plural
 from simswarm.userfiles import note_inputs
 
 if TYPE_CHECKING:
@@ -31,7 +33,8 @@ SWEEP_KINDS, RUN_KINDS = (
 @guarded
 def plot(
     source: Annotated[
-        Path, typer.Argument(help="A sweep's folder, or a run bundle; 'last': the newest.")
+        Path,
+        typer.Argument(help="A sweep's folder, or a run bundle; 'last': the latest of either."),
     ],
     kind: Annotated[
         str | None,
@@ -57,6 +60,10 @@ def plot(
     out: Annotated[Path | None, typer.Option(help="Where to, without ending.")] = None,
 ) -> None:
     """Draw a figure and keep the numbers behind it."""
+    if str(source) == "last" and not source.exists():
+        needs_sweep = kind in SWEEP_KINDS or metric is not None or by is not None
+        source = find_latest(sweeps=needs_sweep or kind not in RUN_KINDS, runs=not needs_sweep)
+        say(f"plotting {source}")
     source = _found(source)
     of_sweep = source.is_dir()
     known = SWEEP_KINDS if of_sweep else RUN_KINDS
@@ -88,7 +95,7 @@ def _found(source: Path) -> Path:
 
 
 def _of_sweep(folder: Path, kind: str, metric: str | None, by: str | None) -> tuple[str, Drawing]:
-    from simswarm.report.sample import quantile_rows
+    from simswarm.report.sample import censoring_notes
 
     table = _read_table(folder)
     name = metric or next(iter(table.measures), "")
@@ -100,9 +107,11 @@ def _of_sweep(folder: Path, kind: str, metric: str | None, by: str | None) -> tu
         raise InvalidUsage(f"--by {by}: {varied}")
     if by is None and kind == "band":
         raise InvalidUsage(f"--kind band needs --by: {varied}")
-    for line in quantile_rows(table.samples(name, [by] if by and kind == "ecdf" else table.grid)):
-        shown = {key: value for key, value in line.items() if key != "sample"}
-        say(f"  {line['sample']}: " + "  ".join(f"{key} {_short(v)}" for key, v in shown.items()))
+    samples = table.samples(name, [by] if by and kind == "ecdf" else table.grid)
+    for label, sample in samples.items():
+        say(f"  {label}: {plural(sample.size, 'run')}  {sample.words}")
+    for note in censoring_notes(samples.values()):
+        say(note)
     try:
         return name, table.plot(name, by=by, kind=kind)
     except ValueError as error:  # No run has a value.
@@ -133,12 +142,6 @@ def _read_scenario(folder: Path) -> Scenario | None:
     except ScenarioErrors:
         say("  the sweep's scenario can't be read, so unit and limit are unknown")
         return None
-
-
-def _short(value: object) -> str:
-    if value is None:
-        return "never"
-    return f"{value:.2f}" if isinstance(value, float) else str(value)
 
 
 def _topology(source: Path) -> Drawing:

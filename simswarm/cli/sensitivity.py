@@ -95,6 +95,8 @@ def _current_value(given: Input) -> str:
 
 
 def _describe(effect: Effect) -> str:
+    from simswarm.report.sample import format_bound
+
     if effect.flips:
         return "; ".join(map(_describe_flip, effect.flips))
     if effect.verdict_change:
@@ -108,7 +110,10 @@ def _describe(effect: Effect) -> str:
     count, seconds = effect.count, effect.seconds
     if amount := round(count.amount, 1):
         parts.append(f"'{count.expectation}' moves by up to {amount:g} ({count.quantity})")
-    if seconds.amount > MIN_TIME_CHANGE:
+    if seconds.amount > MIN_TIME_CHANGE and seconds.is_lower_bound:
+        bound = format_bound(seconds.amount)
+        parts.append(f"'{seconds.expectation}' moves by {bound} (a later `until` measures longer)")
+    elif seconds.amount > MIN_TIME_CHANGE:
         parts.append(f"'{seconds.expectation}' moves by up to {seconds.amount:.1f} s")
     return "; ".join(parts)
 
@@ -136,6 +141,7 @@ def _json(effect: Effect) -> dict[str, Any]:
         "guessed": given.guessed,
         "verdicts_moved": effect.verdict_change,
         "seconds_moved": effect.seconds.amount,
+        "seconds_censored": effect.seconds.is_lower_bound,
         "of": effect.seconds.expectation,
         "count_moved": effect.count.amount,
         "count_of": effect.count.expectation,

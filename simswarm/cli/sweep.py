@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from simswarm.cli.exits import BUG, FAILED, OK, UNDECIDED, InvalidUsage, guarded
+from simswarm.cli.grid import GRID, read_grid
+from simswarm.cli.latest import remember_sweep
 from simswarm.cli.progress import counted_runs
 from simswarm.cli.run import FILE, SET, overrides, repeat_arguments
 from simswarm.cli.show import run_command, warn_of_files
@@ -42,6 +44,7 @@ def sweep(
     seeds: Annotated[
         str | None, typer.Option(help="A..B, instead of the scenario's own seeds.")
     ] = None,
+    grid: GRID = None,
     workers: JOBS = None,
     set: SET = None,
     env: ENV = None,
@@ -61,7 +64,7 @@ def sweep(
     given = overrides(set, env, env_file)
     scenario = load_scenario(find_scenario(file), given, runnable=True)
     require_swarm(scenario)
-    planned = plan(scenario, read_seeds(seeds))
+    planned = plan(scenario, read_seeds(seeds), read_grid(grid, scenario, given) if grid else None)
     warn_of_files((*planned.file_warnings, *planned.notes))
     folder = out or SWEEPS / f"{scenario.name}-{short_id(planned.parameters)}"
     with locked_folder(folder) if out else default_journal_folder(folder, folder) as locked:
@@ -78,9 +81,11 @@ def sweep(
             if running.saves:
                 say(f"\nstopped: {len(running.rows)} of {planned.total} runs are kept")
                 say("the same command continues")
-            running.write()
             raise
-        written = running.write()
+        finally:
+            written = running.write()
+            if written and running.rows:
+                remember_sweep(folder)
     _report(running, written, repeat_arguments(file, set, env, env_file), out)
 
 
@@ -115,18 +120,19 @@ def _progress(running: Sweep) -> Iterator[Callable[[Sequence[Row]], None]]:
 
 def _failures(running: Sweep, asked: Sequence[str]) -> list[dict[str, Any]]:
     """Return the seeds that didn't pass, by cell and verdict, with the command for the first."""
-    seeds: dict[tuple[int, str], list[int]] = {}
-    reasons: dict[tuple[int, str], str | None] = {}
+    groups: dict[tuple[int, str], list[Row]] = {}
     for row in running.table():
         if row["verdict"] != "pass":
-            seeds.setdefault((row["cell"], row["verdict"]), []).append(row["seed"])
-            if row["verdict"] != "bug":
-                reasons.setdefault((row["cell"], row["verdict"]), row.get("error"))
-    return [
-        failure_json(running.plan.cells[number], verdict, found, asked)
-        | ({"reason": reason} if (reason := reasons.get((number, verdict))) else {})
-        for (number, verdict), found in seeds.items()
-    ]
+            groups.setdefault((row["cell"], row["verdict"]), []).append(row)
+    failures = []
+    for (number, verdict), rows in groups.items():
+        until = rows[0].get("extended_until")
+        arguments = asked if until is None else [*asked, "--until", f"{until:.0f}s"]
+        seeds = [row["seed"] for row in rows]
+        failures.append(failure_json(running.plan.cells[number], verdict, seeds, arguments))
+        if verdict != "bug" and rows[0].get("error"):
+            failures[-1]["reason"] = rows[0]["error"]
+    return failures
 
 
 def failure_json(
@@ -159,6 +165,7 @@ def _report(running: Sweep, paths: list[Path], asked: Sequence[str], out: Path |
     if state.format == "text":
         for summary in summaries:
             _show_cell(summary)
+        _show_run_lengths(running, summaries)
         for line in guess_lines(running.guesses()):
             put_text(f"guess {line}")
     else:
@@ -179,6 +186,18 @@ def _report(running: Sweep, paths: list[Path], asked: Sequence[str], out: Path |
     if verdicts.get("fail"):
         raise typer.Exit(FAILED)
     raise typer.Exit(UNDECIDED if verdicts.get("undecided") else OK)
+
+
+def _show_run_lengths(running: Sweep, summaries: Sequence[CellSummary]) -> None:
+    from simswarm.report.sample import censoring_notes
+
+    for note in censoring_notes(sample for cell in summaries for sample in cell.samples.values()):
+        put_text(note)
+    if extended := sum("extended_until" in row for row in running.rows):
+        put_text(
+            f"extended {plural(extended, 'run')} to measure late times; to repeat such a run, "
+            "pass its extended_until from runs.csv as --until"
+        )
 
 
 def _show_cell(summary: CellSummary) -> None:

@@ -1,7 +1,7 @@
 """Plots a measure against a parameter: the median of the runs, in a band from 10 to 90 % of them.
 
 A quantile that too few runs reached has no value. The band then extends to the upper edge, and the
-line has a gap. Runs that never got there, or have no value, are counted above their point.
+line has a gap. Censored runs (`> 55 s`) and runs without a value are counted above their point.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from math import inf, nan
 from typing import TYPE_CHECKING
 
 from simswarm.report.figure import Cell, Drawing, line_style, new_figure
-from simswarm.report.sample import Sample
+from simswarm.report.sample import Sample, censoring_notes, largest_shown
 from simswarm.swarm.base.time import SECOND, parse_duration
 
 if TYPE_CHECKING:
@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 
 Curve = Mapping[str, Sample]
 """A sample for each value of the parameter, as it was written."""
-COLUMNS = ("sample", "value", "runs", "never", "partial", "p10", "p50", "p90")
-COLUMNS_OF_INTERVAL = ("p50_low", "p50_high")
+COUNTS = ("sample", "value", "runs", "censored", "partial")
+QUANTILES = ("p10", "p50", "p90", "p50_low", "p50_high", "p10_above", "p50_above", "p90_above")
 KEY = "line: median · bar: its 95 % interval · band: 10 to 90 % of runs"
 LOG_RATIO = 30
 """The axis is logarithmic if the largest value is at least this multiple of the smallest."""
@@ -34,8 +34,7 @@ def band(
     figure, axes = new_figure(title)
     places = _places([value for curve in curves.values() for value in curve])
     samples = [sample for curve in curves.values() for sample in curve.values()]
-    seen = [value for sample in samples for value in (*sample.reached, *sample.waited)]
-    top = 1.15 * max([*seen, *limits], default=0) or 1.0
+    top = 1.15 * largest_shown(samples, limits) or 1.0
     rows: list[dict[str, Cell]] = []
     for number, (name, curve) in enumerate(curves.items()):
         points = {places[value]: curve[value] for value in places if value in curve}
@@ -50,7 +49,7 @@ def band(
     axes.set(xlabel=parameter, ylabel=unit, ylim=(0, top), xmargin=0.08)
     axes.grid(alpha=0.3)
     legend = figure.legend(
-        title=KEY,
+        title="\n".join([KEY, *censoring_notes(samples)]),
         title_fontsize=9,
         alignment="left",
         frameon=False,
@@ -58,7 +57,7 @@ def band(
         loc="outside lower left",
     )
     figure.set_figheight(figure.get_figheight() + 0.19 * len(legend.get_texts()))
-    return Drawing(figure, (*COLUMNS, *COLUMNS_OF_INTERVAL), rows)
+    return Drawing(figure, (*COUNTS, *QUANTILES), rows)
 
 
 def _draw_curve(
@@ -71,14 +70,17 @@ def _draw_curve(
         return [unreached if value == inf else value for value in found]
 
     places = list(points)
-    axes.fill_between(places, heights(0.1, top), heights(0.9, top), color=colour, alpha=0.15, lw=0)
+    lowest = [
+        height if (bound := sample.quantile_bound(0.1)) is None else min(bound, top)
+        for height, sample in zip(heights(0.1, top), points.values(), strict=True)
+    ]
+    axes.fill_between(places, lowest, heights(0.9, top), color=colour, alpha=0.15, lw=0)
     axes.plot(places, heights(0.5, nan), color=colour, linestyle=dash, marker="o", label=name)
     for place, sample in points.items():
         if sample.size:
             low, high = sample.quantile_interval(0.5)
-            axes.vlines(place, low, min(high, top), color=colour, linewidth=1.2)
-        counts = {"never": len(sample.waited), "partial": sample.partial}
-        if note := ", ".join(f"{count} {word}" for word, count in counts.items() if count):
+            axes.vlines(place, min(low, top), min(high, top), color=colour, linewidth=1.2)
+        if note := ", ".join(sample.describe_unknown()):
             axes.annotate(
                 note,
                 (place, top),
@@ -101,8 +103,8 @@ def _quantile(sample: Sample, share: float) -> float:
 
 def _row(name: str, value: str, sample: Sample) -> dict[str, Cell]:
     counts = (name, value, sample.size, len(sample.waited), sample.partial)
-    quantiles = (sample.quantile(share) for share in (0.1, 0.5, 0.9))
-    row: dict[str, Cell] = dict(zip(COLUMNS, (*counts, *quantiles), strict=True))
+    row: dict[str, Cell] = dict(zip(COUNTS, counts, strict=True))
+    row |= sample.quantile_columns((10, 50, 90))
     low, high = sample.quantile_interval(0.5)
     return row | {"p50_low": low, "p50_high": None if high == inf else high}
 

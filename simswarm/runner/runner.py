@@ -10,6 +10,9 @@ continues until the swarm has converged, for 60 s at most. After either end it w
 requests that were sent in the window of an expectation; no event fires in that time. With
 `x-outcome: checked` the swarm then settles (`outcome/`).
 
+A sweep needs the time until an expectation holds even if the deadline is long over, so it extends
+runs that have no `until` (`run_until_measured`).
+
 Invariants:
     I1. The same scenario, seed and engine number give the same digest, with any observers.
     I2. The end of a run depends only on the scenario and its events, never on the machine.
@@ -20,7 +23,7 @@ Not here: reading files (`load.py`), saving runs (`results/`), showing them (`cl
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import Self
 
@@ -77,12 +80,17 @@ from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.base.values import replace
 from simswarm.worlds.sim.machine.plugins import SecretDriver, VolumePlugin
 from simswarm.worlds.sim.recorder import trace_digest
 from simswarm.worlds.sim.world import World
 
 GRACE: Duration = 60 * SECOND
 """The longest time that a run without a given end goes on after its last event."""
+MEASURING_LIMIT: Duration = 1800 * SECOND
+"""Replaces `GRACE` while a time that the caller wants to measure is unknown."""
+LATE_TIMES_LIMIT: Duration = 300 * SECOND
+"""The same for `measure_late_times`, whose callers mainly need the verdicts of many runs."""
 SLICE: Duration = SECOND
 SHORT_SLICE: Duration = SLICE // 50
 REQUEST_SLICE: Duration = SLICE // 10
@@ -392,6 +400,33 @@ class ScenarioRunner:
         self.play(progress)
         return self.finish()
 
+    def run_until_measured(self, names: Collection[str], limit: Duration = MEASURING_LIMIT) -> Run:
+        """Run like `run`, but continue until these expectations have measured their times.
+
+        An explicit `until` is never exceeded. If the run is extended, the result's `until` is the
+        new end, so an ordinary run with that `until` has the same verdict and digest.
+
+        Args:
+            names: Names or kinds of expectations. Those that measure no time are ignored.
+            limit: The longest time to continue after the last event and window.
+        """
+        self.form()
+        self.play_to_end()
+        checkers = [
+            checker
+            for checker in self.simulation.expectations.checkers
+            if checker.name in names or checker.expectation.kind in names
+        ]
+        if self.until is None and not self.begin_failure:
+            usual_end, last = self.end, self.known_end + limit
+            while self.end < last and any(checker.is_measuring() for checker in checkers):
+                self.advance(self.end + SLICE)
+                self.play_to_end()  # a late event may have opened another window
+            if self.end > usual_end:
+                self.until = self.end
+        self.play()
+        return self.finish()
+
     def run_until_converged(self, limit: Instant, progress: Progress | None = None) -> str:
         """Run in whole seconds until the swarm has converged, or up to `limit`. Return the reason
         why it hasn't converged, or an empty text."""
@@ -614,3 +649,28 @@ def play(
         planted=planted,
         shares_objects=shares_objects,
     ).run()
+
+
+def measure_late_times(scenario: Scenario, run: Run) -> list[ExpectationResult]:
+    """Return the expectations of a scenario's run, with the times that the run ended too early for.
+
+    These times come from a second, longer run. All verdicts and other values remain those of `run`,
+    because a longer run also has longer windows.
+    """
+    unknown = [
+        result.name
+        for result in run.expectations
+        # a latency is unknown because requests failed, and a longer run doesn't change that
+        if result.waited is not None and result.verdict == "fail" and result.kind != "availability"
+    ]
+    if not unknown or run.until is not None:
+        return list(run.expectations)
+    runner = ScenarioRunner(scenario, seed=run.seed, digest=False)
+    longer = runner.run_until_measured(unknown, LATE_TIMES_LIMIT)
+    late = {result.name: result for result in longer.expectations if result.name in unknown}
+    return [
+        replace(result, measured=found.measured, waited=found.waited)
+        if (found := late.get(result.name))
+        else result
+        for result in run.expectations
+    ]

@@ -44,8 +44,8 @@ def test_a_figure_comes_with_its_numbers(tmp_path):
     rows = read_csv(csv)
     assert [row["sample"] for row in rows if float(row["share"]) > 0].count("3 managers") == 3
     assert quantile_rows(samples)[0] == {
-        "sample": "3 managers", "runs": 3, "never": 1, "p1": 9.5, "p10": 9.5, "p50": 12.0,
-        "p90": None, "p99": None, "min": 9.5, "max": 12.0,
+        "sample": "3 managers", "runs": 3, "censored": 1, "p1": 9.5, "p10": 9.5, "p50": 12.0,
+        "p90": None, "p99": None, "min": 9.5, "max": None,
     }  # fmt: skip
 
 
@@ -58,4 +58,20 @@ def test_the_same_data_gives_the_same_files(tmp_path):
 
 def test_nothing_to_draw_is_an_error_not_an_empty_figure():
     with pytest.raises(ValueError, match="nothing to draw"):
-        ecdf("T", "s", {"a": Sample((), (1.0,))})
+        ecdf("T", "s", {"a": Sample((), partial=1)})
+
+
+def test_a_censored_quantile_is_a_lower_bound():
+    sample = Sample((10.0, 20.0), (55.09, 70.0))
+    assert sample.words == "p50 20.00  p90 > 70 s  p99 > 70 s  (2 of 4 runs > 55 s)"
+    assert sample.quantile_columns([50, 75]) == {
+        "p50": 20, "p50_above": None, "p75": None, "p75_above": 55.09,
+    }  # fmt: skip
+
+
+def test_a_curve_ends_at_its_bound_even_if_all_runs_are_censored():
+    figure = ecdf("T", "s", {"a": Sample((), (55.0, 55.0)), "b": Sample((90.0,))}).figure
+    assert max(figure.axes[0].lines[0].get_xdata()) == 55
+    (legend,) = figure.legends
+    assert legend.get_texts()[0].get_text() == "a (2 runs, 2 runs > 55 s)"
+    assert "`until`" in legend.get_title().get_text()

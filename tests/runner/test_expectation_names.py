@@ -72,7 +72,7 @@ def test_sensitivity_and_sweeps_keep_both_of_a_kind():
     assert plan(scenario).measures == BOTH
     found = judge_run(FILE, Cell(()), 1)
     assert found is not None
-    assert [(name, held) for name, (held, _) in found.items()] == [
+    assert [(name, reading.holds) for name, reading in found.items()] == [
         (BOTH[0], True),
         (BOTH[1], False),
     ]

@@ -33,7 +33,7 @@ def test_a_run_that_fails_for_another_reason_is_not_drawn():
 def test_the_page_has_no_time_for_quantiles_that_were_not_reached():
     text = page(rows(), "Written by me")
     assert "| packet loss in % | 40 | 3 | 0 | 40.0 | 50.0 | 60.0 |" in text
-    assert "| packet loss in % | 50 | 3 | 2 | 70.0 | never | never |" in text
+    assert "| packet loss in % | 50 | 3 | 2 | 70.0 | > 180 s | > 180 s |" in text
 
 
 @pytest.mark.slow

@@ -38,14 +38,15 @@ def sweep(
 ) -> Table:
     """Run a scenario with every seed and every combination of grid values, on all cores.
 
-    `seeds`, `grid` and `measure` each replace that key of the scenario's `sweep`.
+    `seeds`, `grid` and `measure` each replace that key of the scenario's `sweep`. Without `until`,
+    a run continues until its measured times are known, up to 30 minutes after the last event.
 
     Args:
         source: As for `run`.
         seeds: `range(1, 41)`, `"1..40"`, or their number, `40`. Default: 1 to 100.
         grid: Values by path: `{"cluster.managers": [3, 5, 7]}`.
         measure: Names or kinds of expectations, or `leader_changes`, `term` and `tasks`. Default:
-            the expectations `converged` and `leader_elected`.
+            every expectation that measures the time until a state is reached.
         set: Values to put in place of the file's in all runs, by path.
         jobs: The number of processes; default: one per core.
         out: A folder for the files of `simswarm sweep --out`; an interrupted sweep continues

@@ -28,6 +28,13 @@ class Axis(NamedTuple):
         return self.title.startswith("seconds ") or self.title.endswith(" in seconds")
 
 
+def measures_time_until(check: expect.Check) -> bool:
+    """Return True if an expectation measures the time until a state is reached."""
+    if isinstance(check, expect.Running | expect.Spread | expect.Placement):
+        return not is_held(check)
+    return isinstance(check, expect.Reached | expect.Eventually)
+
+
 def axis_of(scenario: Scenario, measure: str) -> Axis:
     """Return the axis of a measure: a count, or the name or kind of an expectation."""
     if measure in _COUNTS:

@@ -4,8 +4,9 @@ A row has seed, verdict, digest, guesses and a few numbers. The bundle of a fail
 file. If simswarm itself fails, the row has the verdict `bug`: a single seed never ends a sweep.
 
 A cell is a combination of grid values, and runs with every seed. A measure is the name of an
-expectation (or its kind, if no other has the same kind), or one of `COUNTS`. If a run ended before
-the expectation held, the duration is censored: `waited` says how long the run was. If it ended
+expectation (or its kind, if no other has the same kind), or one of `COUNTS`. Without `until`, a run
+continues until its measured times are known, and `extended_until` is the `until` that repeats it.
+A time that is still unknown at the end is censored: `waited` is its lower bound. If a run ended
 inside the expectation's window, the row has no value and says `partial`.
 """
 
@@ -20,7 +21,7 @@ from pathlib import Path
 from typing import Any
 
 from simswarm.experiments.journal import Row
-from simswarm.runner.runner import ScenarioRunner, play
+from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_changed
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.text.settings import parse_setting
@@ -67,7 +68,10 @@ def run_job(job: Job) -> list[Row]:
         row: Row = {"cell": job.number, "seed": seed}
         rows.append(row)
         try:
-            run = ScenarioRunner(scenario, seed=seed, hashes_trace=False).run()
+            runner = ScenarioRunner(scenario, seed=seed, hashes_trace=False)
+            run = runner.run_until_measured(job.measures)
+            if scenario.until is None and run.until is not None:
+                row["extended_until"] = run.until / 1e9
             result = run.result
             row |= {name: result[name] for name in FIGURES}
             if run.unmet_premises:
@@ -93,7 +97,8 @@ def save_bundle(job: Job, seed: int, folder: Path) -> None:
     scenario = cell_scenario(job.text, job.cell, job.base)
     with ByProduct("the bundle of a failed run"):
         make_subfolder(folder.parent, folder.name)
-        play(scenario, seed=seed, views=True).save(folder / f"cell{job.number}-seed{seed}.swrun")
+        run = ScenarioRunner(scenario, seed=seed, views=True).run_until_measured(job.measures)
+        run.save(folder / f"cell{job.number}-seed{seed}.swrun")
 
 
 # ── the grid ─────────────────────────────────────────────────────────────────────────────────
@@ -165,15 +170,15 @@ COUNTS: dict[str, Callable[[Result], float]] = {
 
 
 def measure(result: Result, name: str) -> tuple[float | None, float | None]:
-    """Return (value, None) if the run reached it, else (None, seconds waited); (None, None) if
-    only a part of a window was measured.
+    """Return (value, None) if the run reached it, else (None, lower bound in seconds); (None, None)
+    if nothing is known, for example because the event that starts the measurement never fired.
 
     Raises:
         ScenarioError: neither an expectation nor a count has this name.
     """
     if name in COUNTS:
         return COUNTS[name](result), None
-    return _duration(result, _expectation(result, name))
+    return _duration(_expectation(result, name))
 
 
 def is_partial(result: Result, name: str) -> bool:
@@ -191,10 +196,12 @@ def _expectation(result: Result, name: str) -> Result:
     raise ScenarioError(f"unknown measure '{name}': there are {', '.join(dict.fromkeys(known))}")
 
 
-def _duration(result: Result, expectation: Mapping[str, Any]) -> tuple[float | None, float | None]:
+def _duration(expectation: Mapping[str, Any]) -> tuple[float | None, float | None]:
     if expectation.get("partial"):
         return None, expectation.get("waited")
     value = expectation["measured"]
     if isinstance(value, int | float) and not isinstance(value, bool):
         return float(value), None
-    return None, float(expectation.get("waited") or result["simulated_seconds"])
+    if expectation["kind"] == "leader_elected" and expectation["verdict"] == "pass":
+        return 0.0, None  # no election was needed
+    return None, expectation.get("waited")

@@ -26,7 +26,7 @@ from simswarm.experiments.sweep.inputs import Choice, Input, Skipped, Time, inpu
 from simswarm.experiments.sweep.job import Cell, cell_scenario
 from simswarm.runner.results.guesses import Usage
 from simswarm.runner.results.run import Run
-from simswarm.runner.runner import ScenarioRunner
+from simswarm.runner.runner import ScenarioRunner, measure_late_times
 from simswarm.scenario.guesses import Guess
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Scenario
@@ -67,6 +67,8 @@ class Move(NamedTuple):
     expectation: str = ""
     quantity: str = ""
     """The title of its axis: `failed requests`."""
+    is_lower_bound: bool = False
+    """True if a time was censored, so that the change may be larger."""
 
 
 @dataclass(frozen=True)
@@ -96,6 +98,8 @@ class Outcome:
     """Expectation → difference between seeds in that value."""
     failed: tuple[int, ...]
     """The seeds for which an expectation didn't hold."""
+    censored: frozenset[str] = frozenset()
+    """The expectations whose median is only a lower bound."""
 
     def holds(self, expectation: str) -> bool:
         """Return True if an expectation held for most seeds."""
@@ -220,9 +224,12 @@ class Sensitivity:
     def _moves(self, outcome: Outcome) -> Iterator[Move]:
         for name, value in self.base.measured.items():
             if name in outcome.measured:
-                change = abs(outcome.measured[name] - value)
+                lower, higher = sorted((self.base, outcome), key=lambda side: side.measured[name])
+                if name in lower.censored:
+                    continue  # the two times may be equal
                 # ignore differences that seeds have anyway
-                yield Move(max(0.0, change - self.base.spread[name]), name, self._axes[name].title)
+                change = max(0.0, abs(outcome.measured[name] - value) - self.base.spread[name])
+                yield Move(change, name, self._axes[name].title, name in higher.censored)
 
     def _flip(
         self, given: Time, name: str, side: Sequence[tuple[Duration, Outcome]]
@@ -270,8 +277,16 @@ class Sensitivity:
         return [result_of(future) for future in futures]
 
 
-Verdicts = dict[str, tuple[bool, float | None]]
-"""Expectation → True if it held, and the number that it measured."""
+class Reading(NamedTuple):
+    """The result of one expectation in one run."""
+
+    holds: bool
+    value: float | None
+    is_lower_bound: bool
+
+
+Verdicts = dict[str, Reading]
+"""By the name of the expectation."""
 
 
 class Survey(NamedTuple):
@@ -284,8 +299,9 @@ class Survey(NamedTuple):
 
 def survey_run(text: str, seed: int) -> Survey:
     """Run a locked scenario unchanged in a worker."""
-    runner = ScenarioRunner(cell_scenario(text, Cell(())), seed=seed, hashes_trace=False)
-    return Survey(_verdicts(runner.run()), runner.usage(), runner.guesses())
+    scenario = cell_scenario(text, Cell(()))
+    runner = ScenarioRunner(scenario, seed=seed, hashes_trace=False)
+    return Survey(_verdicts(scenario, runner.run()), runner.usage(), runner.guesses())
 
 
 def judge_run(text: str, cell: Cell, seed: int) -> Verdicts | None:
@@ -295,31 +311,40 @@ def judge_run(text: str, cell: Cell, seed: int) -> Verdicts | None:
         scenario = cell_scenario(text, cell)
     except ScenarioError:
         return None
-    return _verdicts(ScenarioRunner(scenario, seed=seed, hashes_trace=False).run())
+    return _verdicts(scenario, ScenarioRunner(scenario, seed=seed, hashes_trace=False).run())
 
 
-def _verdicts(run: Run) -> Verdicts:
+def _verdicts(scenario: Scenario, run: Run) -> Verdicts:
     found: Verdicts = {}
-    for one in run.expectations:
-        if one.kind in KINDS:  # not `begin` and `deployed`, which only some runs have
-            value = one.measured if isinstance(one.measured, float) and not one.partial else None
-            found[one.name] = one.verdict == "pass" and not run.unmet_premises, value
+    for result in measure_late_times(scenario, run):
+        if result.kind in KINDS:  # not `begin` and `deployed`, which only some runs have
+            holds = result.verdict == "pass" and not run.unmet_premises
+            if isinstance(result.measured, float) and not result.partial:
+                found[result.name] = Reading(holds, result.measured, is_lower_bound=False)
+            else:
+                bound = None if result.verdict == "pass" else result.waited
+                found[result.name] = Reading(holds, bound, is_lower_bound=bound is not None)
     return found
 
 
 def _outcome(seeds: Sequence[int], runs: Sequence[Verdicts | None]) -> Outcome:
     """Sum up the runs of a cell, of which at least one could run."""
     known = [run for run in runs if run is not None]
-    held = {name: sum(run[name][0] for run in known) / len(known) for name in known[0]}
-    values = {name: [one for run in known if (one := run[name][1]) is not None] for name in held}
+    held = {name: sum(run[name].holds for run in known) / len(known) for name in known[0]}
+    values = {name: [one for run in known if (one := run[name].value) is not None] for name in held}
     measured = {name: median(found) for name, found in values.items() if found}
     spread = {name: max(values[name]) - min(values[name]) for name in measured}
     failed = tuple(
         seed
         for seed, run in zip(seeds, runs, strict=True)
-        if run is not None and not all(holds for holds, _ in run.values())
+        if run is not None and not all(reading.holds for reading in run.values())
     )
-    return Outcome(held, measured, spread, failed)
+    censored = frozenset(
+        name
+        for name in measured
+        if 2 * sum(run[name].is_lower_bound for run in known) >= len(values[name])
+    )
+    return Outcome(held, measured, spread, failed, censored)
 
 
 def format_time(middle: Duration) -> str:

@@ -27,6 +27,7 @@ from msgspec.structs import replace
 
 from simswarm.experiments.executor import result_of
 from simswarm.experiments.journal import Journal, Row, run_parameters
+from simswarm.experiments.sweep.axes import measures_time_until
 from simswarm.experiments.sweep.job import (
     BUG,
     COUNTS,
@@ -53,7 +54,16 @@ WAITING_JOBS = 4
 """Jobs submitted to the executor beyond those that its workers are doing."""
 FAILURES_KEPT = 20
 FILES = ("journal.ndjson", "runs.csv", "runs.parquet", "summary.csv", "scenario.lock.yaml")
-COLUMNS = ("cell", "seed", "verdict", "simulated_seconds", "events", "digest", "error")
+COLUMNS = (
+    "cell",
+    "seed",
+    "verdict",
+    "simulated_seconds",
+    "events",
+    "digest",
+    "error",
+    "extended_until",
+)
 """Columns that the table of runs always has."""
 
 OnRows = Callable[[Sequence[Row]], None]
@@ -155,6 +165,9 @@ def _measures(scenario: Scenario, asked: Sequence[str] | None) -> tuple[str, ...
         by_kind.setdefault(expectation.kind, []).append(name)
     if asked is None:
         asked = [kind for kind in ("converged", "leader_elected") if kind in by_kind]
+        for expectation, name in zip(scenario.expect, names, strict=True):
+            if measures_time_until(expectation.check) and name not in (*COLUMNS, *COUNTS):
+                asked.append(expectation.kind if by_kind[expectation.kind] == [name] else name)
     chosen = [one.name for one in scenario.expect]
     found: dict[str, None] = {}
     for measure in asked:
@@ -295,7 +308,8 @@ class Sweep:
         path = self.folder / "runs.parquet"
         columns = {name: [row.get(name) for row in table] for name in self._columns()}
         # these columns may be empty, and must still have the same type in every sweep
-        types = {"error": arrow.string()} | dict.fromkeys(self._timed_columns(), arrow.float64())
+        types = {"error": arrow.string(), "extended_until": arrow.float64()}
+        types |= dict.fromkeys(self._timed_columns(), arrow.float64())
         types |= dict.fromkeys(self._partial_columns(), arrow.bool_())
         arrays = {name: arrow.array(values, types.get(name)) for name, values in columns.items()}
         with replacing(path) as file:
@@ -354,8 +368,12 @@ def sample(rows: Sequence[Row], name: str) -> Sample:
     censored = [row.get(f"{name}.waited") for row in rows if row.get(name) is None]
     waited = [float(one) for one in censored if one is not None]
     # rows that were read from runs.csv have texts
-    partial = sum(row.get(f"{name}.partial") in (True, "True") for row in rows)
-    return Sample(tuple(map(float, reached)), tuple(waited), partial)
+    complete = [row for row in rows if row.get(f"{name}.partial") not in (True, "True")]
+    unmeasured = sum(
+        row.get(name) is None and row.get(f"{name}.waited") is None and row["verdict"] != BUG
+        for row in complete
+    )
+    return Sample(tuple(map(float, reached)), tuple(waited), len(rows) - len(complete), unmeasured)
 
 
 def summary_rows(summaries: Iterable[CellSummary]) -> list[dict[str, Any]]:
@@ -373,9 +391,10 @@ def summary_rows(summaries: Iterable[CellSummary]) -> list[dict[str, Any]]:
             "share_high": round(high, 4),
         }
         for name, found in summary.samples.items():
-            row[f"{name}.never"] = len(found.waited)
+            row[f"{name}.censored"] = len(found.waited)
             row[f"{name}.partial"] = found.partial
-            for share in (0.5, 0.9, 0.99):
-                row[f"{name}.p{round(share * 100)}"] = found.quantile(share)
+            row[f"{name}.unmeasured"] = found.unmeasured
+            for column, value in found.quantile_columns((50, 90, 99)).items():
+                row[f"{name}.{column}"] = value
         table.append(row)
     return table

@@ -1,7 +1,7 @@
 """The runs of a sweep as numpy columns, with their quantiles, intervals and figures.
 
 Invariants:
-    I1. A run that never reached a measure counts in every quantile and interval of it.
+    I1. A run whose time is censored counts in every quantile and interval of that measure.
     I2. A run without a value is left out of a quantile only if the caller has removed it. Figures
         and the summary say how many there are.
 """
@@ -24,7 +24,7 @@ from simswarm.experiments.sweep.axes import Axis, axis_of
 from simswarm.experiments.sweep.sweep import guesses_of, sample
 from simswarm.report.band import band
 from simswarm.report.figure import Drawing
-from simswarm.report.sample import Sample, ecdf, share_interval
+from simswarm.report.sample import Sample, censoring_notes, ecdf, share_interval
 from simswarm.scenario.guesses import guess_lines
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.words import plural
@@ -35,14 +35,16 @@ class Table:
     """The runs of a sweep, sorted by cell and seed. A cell is one combination of grid values.
 
     `table["seed"]` is a numpy array with one element per run. `table[mask]` is the table of the
-    runs that a boolean array selects. The columns are those of `runs.csv`, and `NAME.never`:
+    runs that a boolean array selects. The columns are those of `runs.csv`, and `NAME.censored`:
 
     - each path of the grid: numbers if all its values are numbers, otherwise texts;
     - `cell`, `seed`, `verdict`, `simulated_seconds`, `events`, `digest`, `error`;
     - each measure `NAME`, durations in seconds: `inf` if the run ended before it got there, `nan`
-      if it has no value, because it ended inside the measured window or simswarm failed;
-    - `NAME.never` and `NAME.partial`, booleans, and `NAME.waited`: the seconds that a run waited in
-      vain, otherwise `nan`.
+      if it has no value, because the measurement didn't begin or end, or simswarm failed;
+    - `NAME.censored` and `NAME.partial`, booleans, and `NAME.waited`: the lower bound in seconds of
+      a censored time, otherwise `nan`;
+    - `extended_until`: the `until` in seconds that repeats a run which was extended to measure a
+      time, otherwise `nan`.
     """
 
     name: str
@@ -57,9 +59,9 @@ class Table:
     @property
     def columns(self) -> tuple[str, ...]:
         """The names of all columns."""
-        endings = ("", ".never", ".waited", ".partial")
+        endings = ("", ".censored", ".waited", ".partial")
         measured = [name + ending for name in self.measures for ending in endings]
-        last = ("simulated_seconds", "events", "digest", "error")
+        last = ("simulated_seconds", "events", "digest", "error", "extended_until")
         return ("cell", *self.grid, "seed", "verdict", *measured, *last)
 
     def __len__(self) -> int:
@@ -88,10 +90,10 @@ class Table:
         values = [row.get(name) for row in self._rows]
         measure, _, ending = name.rpartition(".")
         if name in self.measures:
-            return np.where(self._column(f"{name}.never"), inf, _floats(values))
+            return np.where(self._column(f"{name}.censored"), inf, _floats(values))
         if name in self.grid:
             return _numbers_or_texts(values)
-        if measure in self.measures and ending == "never":
+        if measure in self.measures and ending == "censored":
             return np.array([row.get(f"{measure}.waited") is not None for row in self._rows], bool)
         if measure in self.measures and ending == "partial":
             return np.array([value in (True, "True") for value in values], dtype=bool)
@@ -217,6 +219,7 @@ class Table:
             verdicts = sorted(Counter(row["verdict"] for row in rows).items())
             lines.append(f"{words}: {', '.join(f'{count} {word}' for word, count in verdicts)}")
             lines += [f"    {name:<20} {sample(rows, name).words}" for name in self.measures]
+        lines += censoring_notes(sample(self._rows, name) for name in self.measures)
         lines += [f"guess {line}" for line in guess_lines(guesses_of(self._rows))]
         return "\n".join([*lines, f"columns: {', '.join(self.columns)}"])
 

@@ -77,6 +77,11 @@ class Cell:
         return [one.value for one in self.outcomes if one.value is not None]
 
     @property
+    def lower_bounds(self) -> list[float]:
+        """The lower bounds, in seconds, of the times that were unknown when their runs ended."""
+        return [run.waited for run in self.outcomes if run.waited and run.verdict != "pass"]
+
+    @property
     def verdicts(self) -> Counter[str]:
         """The number of runs with each verdict."""
         return Counter(one.verdict for one in self.outcomes)

@@ -15,8 +15,8 @@ from simswarm.experiments.executor import result_of
 from simswarm.experiments.validate.spans import KINDS, Span, measure_spans
 from simswarm.runner.expectations.checker import Verdict
 from simswarm.runner.results.bundle import Bundle, BundleError
-from simswarm.runner.results.result import Json
-from simswarm.runner.runner import play
+from simswarm.runner.results.result import Json, expectation_json
+from simswarm.runner.runner import measure_late_times, play
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.model.images import plain_name
 
@@ -34,7 +34,7 @@ class Outcome:
     message: str = ""
     at: float | None = None
     waited: float | None = None
-    """Seconds for which the run has waited in vain."""
+    """A lower bound in seconds for a time that was still unknown when the run ended."""
     is_partial: bool = False
 
 
@@ -182,5 +182,6 @@ def simulate_here(lock: str, seeds: Sequence[int]) -> list[Sample]:
     for seed in seeds:
         run = play(scenario, seed=seed, digest=False)
         spans = measure_spans(decode(one.line()) for one in run.records if one.kind in KINDS)
-        samples.append(_sample(run.result, of_run(run), spans))
+        expectations = list(map(expectation_json, measure_late_times(scenario, run)))
+        samples.append(_sample(run.result | {"expectations": expectations}, of_run(run), spans))
     return samples

@@ -9,6 +9,7 @@ from simswarm.experiments.compare.tolerances import EXACT
 from simswarm.experiments.validate.prediction import Cell, Measure, Prediction
 from simswarm.experiments.validate.runs import REAL_COLUMNS
 from simswarm.experiments.validate.validation import Validation
+from simswarm.report.sample import format_bound
 from simswarm.swarm.base.words import plural
 
 MOST_FACTS = 5
@@ -79,12 +80,15 @@ def simulated_text(one: Prediction) -> str:
     """Return the verdicts of the seeds, with the interval of their values."""
     values = one.simulated.values
     interval = one.measure.text(min(values), max(values)) if values else ""
+    if bounds := one.simulated.lower_bounds:
+        bound = format_bound(min(bounds))
+        interval = f"{interval}, {plural(len(bounds), 'seed')} {bound}" if values else bound
     return f"{_verdicts(one.simulated)} {interval}".rstrip()
 
 
 def real_text(cell: Cell, measure: Measure) -> str:
     """Return the verdicts of a real column, with the value of each run."""
-    values = ", ".join(measure.text(value) for value in cell.values)
+    values = ", ".join([*map(measure.text, cell.values), *map(format_bound, cell.lower_bounds)])
     return f"{_verdicts(cell)} {values}".rstrip()
 
 

@@ -124,7 +124,12 @@ def _expectation_json(one: Prediction) -> Json:
     allowed = one.measure.tolerance.widen(min(values), max(values)) if values else None
     return {
         "name": one.name,
-        "simulated": {"low": low, "high": high, **_verdict_json(one.simulated)},
+        "simulated": {
+            "low": low,
+            "high": high,
+            **_bounds_json(one.simulated),
+            **_verdict_json(one.simulated),
+        },
         **{column: _cell_json(one.real.get(column, Cell())) for column in REAL_COLUMNS},
         "predicted": one.predicted,
         "reason": one.reason,
@@ -134,9 +139,13 @@ def _expectation_json(one: Prediction) -> Json:
     }
 
 
+def _bounds_json(cell: Cell) -> Json:
+    return {"lower_bounds": cell.lower_bounds} if cell.lower_bounds else {}
+
+
 def _cell_json(cell: Cell) -> Json:
     judged = {"predicted": cell.predicted, "reason": cell.reason}
-    return {"measured": cell.values, **_verdict_json(cell), **judged}
+    return {"measured": cell.values, **_bounds_json(cell), **_verdict_json(cell), **judged}
 
 
 def _verdict_json(cell: Cell) -> Json:

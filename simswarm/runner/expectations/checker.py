@@ -59,7 +59,7 @@ class ExpectationResult(Value, frozen=True):
     seen_by: str = ""
     """The source of the value: managers (committed state), engines (real containers), or both."""
     waited: float | None = None
-    """Seconds spent waiting for something that had not happened when the run ended."""
+    """A lower bound in seconds for a time that was still unknown when the run ended."""
     partial: bool = False
     """True if the run ended too early, so that `measured` and `margin` are at best of a part."""
 
@@ -80,6 +80,8 @@ class ExpectationChecker:
     """True if the run ended before the measurement was complete."""
     interruption = ""
     """The reason why the run was stopped before its end, if it was."""
+    is_overruled = False
+    """True if a premise didn't hold, so that nothing was measured."""
 
     def __init__(
         self, view: ClusterView, resolver: Resolver, expectation: Expectation, name: str
@@ -110,6 +112,10 @@ class ExpectationChecker:
         """Return None if the run may end. Otherwise it goes on as if the swarm hadn't converged,
         and may exceed the limit for that by the time returned."""
         return None
+
+    def is_measuring(self) -> bool:
+        """Return True if the checker measures a time that a longer run could still reveal."""
+        return False
 
     def requests_under_way(self, end_of_run: Instant) -> int:
         """Count the requests whose outcomes are still needed if the run ends at this time."""
@@ -150,6 +156,7 @@ class ExpectationChecker:
         self.message = message
         self.at = self.measured = self.margin = None
         self.reported = self.partial = False
+        self.is_overruled = True
 
     def outcome(self) -> ExpectationResult:
         """Return the result."""
@@ -241,12 +248,20 @@ class EventuallyChecker(ExpectationChecker):
             return None
         return self.start if self.deadline is None else self.deadline + self.stable_for
 
+    def is_measuring(self) -> bool:
+        """Return True from the start until the expected state is reached, however late."""
+        return self.start is not None and self.measured is None and self.verdict in (None, "fail")
+
     def outcome(self) -> ExpectationResult:
-        """Return the result; if it did not come true, with the time spent waiting."""
+        """Return the result; if it did not come true, with a lower bound for the time."""
         outcome, start = super().outcome(), self.start
-        if self.measured is not None or start is None:
+        if self.measured is not None or start is None or self.is_overruled:
             return outcome
-        return replace(outcome, waited=max(0, self.view.now - start) / 1e9)
+        end = self.view.event_times.end or self.view.now
+        if self.verdict == "undecided" and self.at is not None:
+            end = self.at
+        # A state that was reached within the last `stable_for` couldn't be confirmed any more.
+        return replace(outcome, waited=max(0, end - self.stable_for - start) / 1e9)
 
     def is_late(self, now: Instant) -> bool:
         """True if the deadline has passed; the deadline itself is still in time."""

@@ -326,6 +326,10 @@ class LeaderElected(EventuallyChecker):
 
         return "no leader"
 
+    def is_measuring(self) -> bool:
+        """Wait for an election only while the swarm needs a leader."""
+        return super().is_measuring() and not self.view.has_working_leader()
+
     def give_up(self, now: Instant) -> None:
         """Pass if no election was needed."""
         if self.view.has_working_leader():

@@ -63,7 +63,7 @@ RESULT = {
     "simulated_seconds": 120.0,
     "expectations": [
         {"name": "new leader", "kind": "leader_elected", "measured": 14.2},
-        {"name": "work goes on", "kind": "converged", "measured": None},
+        {"name": "work goes on", "kind": "converged", "measured": None, "waited": 95.0},
     ],
     "raft": {"term": 3, "leader_changes": [{"at": -4.0}, {"at": 14.2}]},
     "services": {},
@@ -73,7 +73,7 @@ RESULT = {
 def test_a_measure_is_an_expectation_by_name_or_kind_or_a_count():
     assert measure(RESULT, "new leader") == (14.2, None)
     assert measure(RESULT, "leader_elected") == (14.2, None)
-    assert measure(RESULT, "converged") == (None, 120.0)
+    assert measure(RESULT, "converged") == (None, 95.0)
     assert measure(RESULT, "leader_changes") == (1.0, None)
     with pytest.raises(ScenarioError, match="unknown measure 'speed'"):
         measure(RESULT, "speed")

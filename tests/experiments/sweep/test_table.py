@@ -42,10 +42,10 @@ def table_of(cells):
 def test_runs_that_never_got_there_are_infinite_and_count_in_quantiles():
     table = table_of({"1%": [1.0, 2.0, "never", "never"]})
     assert table["up"].tolist() == [1, 2, inf, inf]
-    assert table["up.never"].tolist() == [False, False, True, True]
+    assert table["up.censored"].tolist() == [False, False, True, True]
     assert (table.quantile("up"), table.quantile("up", 0.6)) == (2, inf)
     assert table.pass_interval() == pytest.approx((0.15, 0.85), abs=0.001)
-    assert "not reached: 2 of 4" in repr(table)
+    assert "2 of 4 runs > 60 s" in repr(table)
     assert {len(table[name]) for name in table.columns} == {4}
 
 
@@ -90,7 +90,7 @@ def test_a_band_is_to_scale_and_counts_the_runs_that_it_cant_show():
         (4, 4, 4),
         (5, None, None),
     ]
-    assert [text.get_text() for text in axes.texts] == ["1 partial", "2 never"]
+    assert [text.get_text() for text in axes.texts] == ["1 partial", "2 runs > 60 s"]
     assert axes.collections[0].get_paths()[0].vertices[:, 1].max() == axes.get_ylim()[1]
 
 
@@ -116,7 +116,7 @@ def test_a_script_needs_no_guard_and_leaves_no_files(tmp_path):
     call = f"simswarm.sweep({SCENARIO!r}, seeds=2, grid={{{TICK!r}: [3, 30]}}, jobs=2)"
     script = tmp_path / "script.py"
     script.write_text(
-        f"import simswarm\nprint('once')\nprint({call}['leader_elected.never'].tolist())\n"
+        f"import simswarm\nprint('once')\nprint({call}['leader_elected.censored'].tolist())\n"
     )
     done = subprocess.run([sys.executable, script], cwd=tmp_path, capture_output=True, text=True)
     assert (done.stdout, done.stderr) == ("once\n[False, False, True, True]\n", "")
@@ -133,7 +133,7 @@ def test_the_command_plots_a_folder_as_python_plots_its_table(tmp_path):
     assert run(["plot", str(folder), "--by", TICK]) == 0
     rows = read_csv(folder / "leader_elected-band.csv")
     assert rows == read_csv(tmp_path / "python.csv")
-    assert [row["never"] for row in rows] == ["0", "2"]
+    assert [row["censored"] for row in rows] == ["0", "2"]
     assert run(["plot", str(folder), "--by", TICK, "--kind", "ecdf"]) == 0
     assert (folder / "leader_elected-ecdf.png").exists()
     assert run(["plot", str(folder), "--kind", "band"]) == 2

@@ -1,0 +1,97 @@
+"""Reads the option `--grid PATH=A,B,C` of `simswarm sweep`."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Container, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from simswarm.cli.exits import InvalidUsage
+
+if TYPE_CHECKING:
+    from simswarm.scenario.model import Scenario
+
+GRID = Annotated[
+    list[str] | None,
+    typer.Option(
+        metavar="PATH=A,B,C",
+        help="Vary a setting, such as cluster.managers=3,5,7. Repeat the option to run all "
+        "combinations. Replaces the scenario's own grid.",
+    ),
+]
+_EXPECTED = "expected PATH=A,B,C, such as cluster.managers=3,5,7"
+_PUNCTUATION = re.compile(r""""[^"]*"|'[^']*'|[][{},]""")
+
+
+def read_grid(
+    options: Sequence[str], scenario: Scenario, fixed: Container[str]
+) -> dict[str, list[str]]:
+    """Return the values of each path, written as `--set` takes them.
+
+    Args:
+        options: The arguments of all `--grid` options.
+        scenario: The scenario whose settings are varied.
+        fixed: The paths that other options set.
+
+    Raises:
+        InvalidUsage: an option is malformed, or a path or value is given twice.
+        ScenarioError: the scenario doesn't accept a path or value.
+    """
+    grid: dict[str, list[str]] = {}
+    for option in options:
+        path, equals, text = map(str.strip, option.partition("="))
+        if not path or not equals:
+            raise InvalidUsage(f"--grid {option}: {_EXPECTED}")
+        if path in grid or path in fixed:
+            raise InvalidUsage(f"--grid {path}: this path is set twice; use one --grid for it")
+        if path == "seed":
+            raise InvalidUsage("--grid seed: use --seeds A..B to choose the seeds")
+        grid[path] = _split_values(text)
+        if "" in grid[path]:
+            raise InvalidUsage(f"--grid {path}: a value is empty; {_EXPECTED}")
+        if len(set(grid[path])) < len(grid[path]):
+            raise InvalidUsage(f"--grid {path}: a value is given twice; list each value once")
+    _check_cells(grid, scenario)
+    return grid
+
+
+def _split_values(text: str) -> list[str]:
+    """Split at the commas outside of quotes and brackets: `m1,[m1,m2]` has two values."""
+    values, start, depth = [], 0, 0
+    for match in _PUNCTUATION.finditer(text):
+        if match[0] in ("[", "{"):
+            depth += 1
+        elif match[0] in ("]", "}"):
+            depth -= 1
+        elif match[0] == "," and depth == 0:
+            values.append(text[start : match.start()].strip())
+            start = match.end()
+    return [*values, text[start:].strip()]
+
+
+def _check_cells(grid: dict[str, list[str]], scenario: Scenario) -> None:
+    """Load every combination, so that an error points at `--grid` and the wrong value."""
+    from simswarm.experiments.sweep.job import cells
+    from simswarm.scenario.loading.load import load_changed
+    from simswarm.scenario.loading.write import lock
+    from simswarm.scenario.text.settings import BadPath, FlagValue, parse_setting
+
+    text, folder = lock(scenario), Path(scenario.file).parent
+    try:
+        parsed = {
+            path: [parse_setting(f"{path}={value}")[1] for value in values]
+            for path, values in grid.items()
+        }
+    except BadPath as error:
+        raise InvalidUsage(f"--grid: {error.message} ({error.hint})") from None
+    for cell in cells(grid):
+        settings = {
+            path: FlagValue(cell.settings[path], "--grid", f"{path}={value}")
+            for path, value in cell.values
+        }
+        load_changed(text, settings, folder)
+    # Grids have rules of their own: a secret is refused, because the tables would show it.
+    load_changed(text, {"sweep.grid": FlagValue(parsed, "--grid", ", ".join(grid))}, folder)

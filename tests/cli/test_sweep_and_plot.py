@@ -1,0 +1,83 @@
+"""From `sweep --grid` to the next commands: repeating a run, and `plot last`."""
+
+from __future__ import annotations
+
+import json
+import os
+import shlex
+import shutil
+from pathlib import Path
+
+import pytest
+
+from simswarm.cli.app import run
+from simswarm.cli.exits import InvalidUsage
+from simswarm.cli.grid import read_grid
+from simswarm.cli.latest import LAST_SWEEP, find_latest, remember_sweep
+from simswarm.report.figure import read_csv
+from simswarm.scenario.loading.load import load_scenario
+from tests.experiments.sweep.test_late_times import SLOW_PULL
+
+
+@pytest.fixture(autouse=True)
+def project(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("slow.yaml").write_text(SLOW_PULL)
+
+
+def test_grid_values_may_contain_commas():
+    options = ["cluster.zones=[a,b], [a]", "title='x,y',z"]
+    assert read_grid(options, load_scenario(SLOW_PULL), ()) == {
+        "cluster.zones": ["[a,b]", "[a]"],
+        "title": ["'x,y'", "z"],
+    }
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ("cluster.managers", "expected PATH=A,B,C"),
+        ("cluster.managers=3,", "a value is empty"),
+        ("cluster.managers=3,3", "given twice"),
+        ("cluster.managers=[3", "not YAML"),
+        ("cluster.managers=3,many", "many"),
+        ("cluster.manager=3,5", "did you mean 'managers'"),
+        ("cluster.managers=3 --grid cluster.managers=5", "set twice"),
+        ("cluster.managers=3 --set cluster.managers=5", "set twice"),
+        ("seed=1,2", "--seeds"),
+        ("env.DB_PASSWORD=hunter2,b", "secret"),
+    ],
+)
+def test_a_wrong_grid_is_refused_before_the_first_run(options, message, capsys):
+    assert run(["sweep", "slow.yaml", "--grid", *options.split()]) == 2
+    error = capsys.readouterr().err
+    assert "--grid" in error
+    assert message in error
+    assert "hunter2" not in error
+
+
+@pytest.mark.slow
+def test_the_printed_command_repeats_a_row_and_plot_takes_the_latest_result(capsys):
+    sweep = shlex.split("sweep slow.yaml --seeds 1..1 -j1 --grid images.web.pull=1s,80s --out out")
+    assert run([*sweep, "--format", "json"]) == 1
+    (failure,) = json.loads(capsys.readouterr().out)["failures"]
+    assert run([*shlex.split(failure["again"])[1:], "--format", "json"]) == 1
+    result, row = json.loads(capsys.readouterr().out), read_csv(Path("out/runs.csv"))[1]
+    assert result["digest"] == row["digest"]
+    assert result["expectations"][0]["measured"] == pytest.approx(float(row["converged"]))
+    assert run(["replay", "out/failures/cell1-seed1.swrun", "--verify"]) in (0, 1)
+    assert find_latest(sweeps=True, runs=True) == Path(result["bundle"])
+    assert find_latest(sweeps=True, runs=False) == Path("out")
+    assert run(sweep) == 1
+    assert run(["plot", "last"]) == 0
+    assert Path("out/converged-ecdf.png").exists()
+
+
+def test_the_record_of_a_copied_project_is_ignored():
+    Path("out").mkdir()
+    remember_sweep(Path("out"))
+    shutil.copytree(LAST_SWEEP.parent, "copy" / LAST_SWEEP.parent)
+    os.chdir("copy")
+    Path("out").mkdir()
+    with pytest.raises(InvalidUsage, match="found no sweep or run"):
+        find_latest(sweeps=True, runs=True)
