@@ -19,6 +19,7 @@ from simswarm.runner.sim_settings import simulated_image
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.waiting import is_ready
 from simswarm.scenario.copied_constraints import constraint_parts, copied_constraint, subnet_label
+from simswarm.scenario.host_names import strip_encoded_hosts
 from simswarm.scenario.loading.stack_files import FOLDER
 from simswarm.scenario.model import ImageBehaviour, Scenario
 from simswarm.scenario.model.copy import UNKNOWN_SECRET, Copy, hidden_fingerprint
@@ -219,10 +220,10 @@ class CopiedSwarm:
         return replace(new, env=tuple(entries))
 
     def _is_same_value(self, service: str, name: str, stored: str, sent: str) -> bool:
-        digits = hidden_fingerprint(stored)
+        digits, bare = hidden_fingerprint(stored), strip_encoded_hosts(sent)
         if digits is None:
-            return sent == fingerprint(stored.encode()) or self._is_same_text(stored, sent)
-        if sent in (stored, digits) or fingerprint(sent.encode()) == digits:
+            return bare == fingerprint(stored.encode()) or self._is_same_text(stored, sent)
+        if sent == stored or digits in (bare, fingerprint(sent.encode())):
             return True
         if sent in self._hidden or not any(one in sent for one in self._hidden):
             return False
@@ -239,7 +240,8 @@ class CopiedSwarm:
             return stored == sent
         found = re.fullmatch("(.+)".join(map(re.escape, parts[::2])), stored, re.DOTALL)
         values = found.groups() if found else ()
-        return [fingerprint(value.encode()) for value in values] == parts[1::2]
+        expected = list(map(strip_encoded_hosts, parts[1::2]))
+        return [fingerprint(value.encode()) for value in values] == expected
 
     def _with_texts(self, old: Any, new: Any) -> Any:
         """Keep the texts that have a secret variable inside, such as commands and labels."""

@@ -12,6 +12,7 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from simswarm.swarm.model.secrets_configs import FINGERPRINT_LENGTH, fingerprint
 from simswarm.swarm.model.specs import ContainerSpec
 
 _HOST_KEY = re.compile(
@@ -41,12 +42,16 @@ _LOWEST_PORT = 80
 """A smaller number after an unexplained name is more likely a tag: `redis:7`."""
 _LONGEST = 4096
 """Longer words are data, such as certificates."""
+_FINGERPRINT = f"[0-9a-f]{{{FINGERPRINT_LENGTH}}}"
+_ENCODED_LIST = re.compile(f"(?<={_FINGERPRINT})-host-({_FINGERPRINT}(?:-or-{_FINGERPRINT})*)")
+_CONNECTION_STRING = re.compile(r"://|@tcp\(|(?i:password|pwd)=")
 
 
 class Mention(NamedTuple):
     """A host name in a variable or a command."""
 
     host: str
+    """The host name; its fingerprint if the value was redacted."""
     place: str
     """The name of the variable, or `command`."""
     address: str
@@ -71,6 +76,30 @@ def mentions(container: ContainerSpec) -> Iterator[Mention]:
     yield from _in_text(" ".join((*container.command, *container.args)), "command", "")
 
 
+def encode_hosts(name: str, value: str) -> str:
+    """Return the fingerprints of the hosts in a variable, as a suffix for the value's fingerprint.
+
+    The suffix has `-host-A-or-B` for each list of hosts. It needs no quoting, so `mentions` finds
+    it wherever a stack interpolates the variable.
+    """
+    key = _key(name)
+    if _OTHER_KEY.search(key):
+        # Fingerprints of a password's parts would make the password easier to guess. But a stack
+        # may pass on a connection string under another name: `DATABASE_URL: ${DB_SECRET}`.
+        if not _CONNECTION_STRING.search(value):
+            return ""
+        key = ""
+    lists: dict[str, list[str]] = {}
+    for mention in _in_text(value, name, key):
+        lists.setdefault(mention.setting, []).append(fingerprint(mention.host.lower().encode()))
+    return "".join(f"-host-{'-or-'.join(hosts)}" for hosts in lists.values())
+
+
+def strip_encoded_hosts(text: str) -> str:
+    """Remove the suffixes of `encode_hosts` from a text, leaving the fingerprints of the values."""
+    return _ENCODED_LIST.sub("", text)
+
+
 def _key(name: str) -> str:
     """Return the name of a variable or flag in one spelling: `--db-host` and `dbHost` as
     `DB_HOST`."""
@@ -92,6 +121,10 @@ def _in_text(text: str, place: str, own_key: str) -> Iterator[Mention]:
         # as in `nc -z db 5432`
         is_probed = before.startswith("-z") and after.isdecimal()
         for item in word.split(","):
+            for number, hosts in enumerate(_ENCODED_LIST.findall(item)):
+                for host in hosts.split("-or-"):
+                    setting = _list_name(place, key, index, host)
+                    yield Mention(host, place, host, f"{setting} {number}" if number else setting)
             found = _ADDRESS.fullmatch(item.rpartition("=")[2] if "?" not in item else item)
             if found and (is_probed or _is_host(found, key)):
                 address = f"{found['scheme'] or ''}{found['host']}{found['port'] or ''}"

@@ -69,7 +69,7 @@ class _Evidence(NamedTuple):
     name: str
     reason: str
     is_own_address: bool = False
-    """True if its own variables or command have the name. An `env_file` is often shared."""
+    """True if its own variables or command have the name."""
 
 
 def infer(scenario: Scenario) -> Inferred:
@@ -91,8 +91,12 @@ def named_hosts(spec: ServiceSpec, services: Services) -> Iterator[Mention]:
         if services.named(mention.host):
             yield mention
             continue
-        # of the values in an `env_file`, a simulation has only the fingerprints
-        hidden = hidden or {fingerprint(name.encode()): name for name in services.aliases}
+        # A redacted value has only the fingerprints of its hosts.
+        hidden = hidden or {
+            fingerprint(name.encode()): name
+            for alias in services.aliases
+            for name in (alias, f"tasks.{alias}")
+        }
         if name := hidden.get(mention.host):
             yield mention._replace(host=name, address=name)
 
@@ -356,14 +360,13 @@ class _Inference:
     def _evidence(self, caller: KnownService) -> Iterator[_Evidence]:
         services = self._services
         for spec in caller.versions:
-            own = set(mentions(spec.task.container))
             for mention in named_hosts(spec, services):
                 # calls hold for the whole run, so a later version adds none to a later service
                 is_there = any(
                     one.created <= caller.created for one in services.named(mention.host)
                 )
                 if spec is caller.spec or is_there:
-                    yield _Evidence(mention.host, mention.evidence, mention in own)
+                    yield _Evidence(mention.host, mention.evidence, is_own_address=True)
         for name, key in caller.depends_on.items():
             if not any(proxies.routing_label(one, caller) for one in services.named(name)):
                 yield _Evidence(name, key)

@@ -2,7 +2,7 @@
 
 Of a secret's file a simulation keeps the fingerprint and the size, and runs on a stand-in: a
 locked scenario, a bundle and a trace can't give away what was never in them. Live runs ask for the
-content. Files of variables often hold passwords: a simulation keeps the fingerprints of the values.
+content. Files of variables often hold passwords: a simulation redacts the values (`redaction.py`).
 
 Not here: what becomes of them in a swarm (`docker/compose/stacks.py`).
 """
@@ -23,6 +23,7 @@ from simswarm.docker.compose.client import DEFAULT_CLIENT, ClientChoice
 from simswarm.docker.compose.loader import FileKind
 from simswarm.scenario.grammar.forms import FrozenModel
 from simswarm.scenario.grammar.quantities import AnyText, Text
+from simswarm.scenario.redaction import redact
 from simswarm.scenario.text.files import Kept, NamedFiles
 from simswarm.swarm.model.secrets_configs import SecretOrConfigKind, fingerprint, stand_in
 
@@ -192,7 +193,8 @@ def _fingerprinted_if(is_secret: _IsSecret, variable: re.Match[bytes]) -> bytes:
 
 
 def _fingerprinted(variable: re.Match[bytes]) -> bytes:
-    return variable[1] + fingerprint(variable[2]).encode()
+    name = variable[1].decode("utf-8-sig", errors="replace").removesuffix("=").strip()
+    return variable[1] + redact(name, variable[2]).encode()
 
 
 def hold(

@@ -153,7 +153,7 @@ def test_services_that_answer_no_requests_are_not_called() -> None:
     assert calls(scenario) == {"web": ["db"]}
 
 
-def test_a_host_on_another_network_is_called_unless_a_shared_file_names_it(tmp_path: Path) -> None:
+def test_a_host_on_another_network_is_called_also_if_an_env_file_names_it(tmp_path: Path) -> None:
     apart = DB | {"networks": ["back"]}
     scenario = scenario_of({"web": WEB | {"environment": {"DB_HOST": "db"}}, "db": apart})
     assert calls(scenario) == calls(load_locked(lock(scenario))) == {"web": ["db"]}
@@ -162,7 +162,7 @@ def test_a_host_on_another_network_is_called_unless_a_shared_file_names_it(tmp_p
         "simswarm: 1\ntraffic: [{to: web, rate: 1/s}]\nstack:\n  networks: {back: {}}\n"
         "  services: {web: {image: w, env_file: all.env}, db: {image: d, networks: [back]}}\n"
     )
-    assert calls(load_scenario(tmp_path / "s.yaml")) == {}
+    assert calls(load_scenario(tmp_path / "s.yaml")) == {"web": ["db"]}
 
 
 def test_written_calls_stop_inference() -> None:

@@ -10,6 +10,7 @@ from pydantic import Field
 from simswarm.scenario.grammar.durations import Spread
 from simswarm.scenario.grammar.forms import CustomSyntax, FrozenModel, describe, invalid, text_of
 from simswarm.scenario.grammar.quantities import Flag, Text
+from simswarm.scenario.host_names import strip_encoded_hosts
 from simswarm.scenario.model.images import Create, Exit, Healthy, ImageBehaviour, Listen, Start
 from simswarm.swarm.model.secrets_configs import FINGERPRINT_LENGTH, fingerprint
 
@@ -17,17 +18,18 @@ UNKNOWN_SECRET = b"The content of this secret is unknown.\n"
 """The content of the file that stands for the secrets of a copy."""
 MOST_TASKS = 150
 """The tasks of a service that can be placed; one write to the store holds them all."""
-_HIDDEN = re.compile(f"hidden-([0-9a-f]{{{FINGERPRINT_LENGTH}}})")
+HIDDEN_PREFIX = "hidden-"
+_HIDDEN = re.compile(f"{HIDDEN_PREFIX}([0-9a-f]{{{FINGERPRINT_LENGTH}}})")
 
 
 def hidden(value: bytes) -> str:
-    """Return the text that a copy has in place of a variable's value or a config's content."""
-    return f"hidden-{fingerprint(value)}"
+    """Return the text that a copy has in place of a config's content."""
+    return HIDDEN_PREFIX + fingerprint(value)
 
 
 def hidden_fingerprint(text: str) -> str | None:
-    """Return the fingerprint in a text from `hidden`; None for any other text."""
-    found = _HIDDEN.fullmatch(text)
+    """Return the fingerprint of a hidden config or variable; None for any other text."""
+    found = _HIDDEN.fullmatch(strip_encoded_hosts(text))
     return found and found[1]
 
 

@@ -15,8 +15,8 @@ from functools import partial
 from typing import Annotated
 
 from simswarm.scenario.grammar.forms import CustomSyntax, describe, invalid, text_of
+from simswarm.scenario.redaction import redact
 from simswarm.swarm.base.values import Value
-from simswarm.swarm.model.secrets_configs import fingerprint
 
 _SECRET = re.compile(
     r"PASSW(OR)?D|PASSPHRASE|SECRET|TOKEN|CREDENTIAL|(PASS|PWD|KEYS?|SALT)[0-9]*($|[^A-Z])"
@@ -49,7 +49,7 @@ class Variable(Value, frozen=True):
 
     value: str
     sha256: str = ""
-    """The fingerprint of a secret, which stands for its value in a locked scenario."""
+    """The fingerprints of a secret and of its hosts, which replace it in a locked scenario."""
 
     @property
     def is_hidden(self) -> bool:
@@ -98,7 +98,7 @@ def read_variable(name: str, value: object, *, keep_secrets: bool = False) -> Va
             raise invalid("E103", message, hint)
     if not is_secret(name, text):
         return Variable(text)
-    shown = fingerprint(text.encode())
+    shown = redact(name, text.encode())
     return Variable(text if keep_secrets else shown, shown)
 
 

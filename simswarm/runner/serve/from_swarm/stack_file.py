@@ -23,7 +23,8 @@ from simswarm.docker.compose.model import COPY_KEY, StackRefusal
 from simswarm.docker.compose.stack_services import service_specs
 from simswarm.runner.serve.from_swarm.snapshot import Snapshot
 from simswarm.scenario.loading.write import as_file
-from simswarm.scenario.model.copy import UNKNOWN_SECRET, hidden
+from simswarm.scenario.model.copy import HIDDEN_PREFIX, UNKNOWN_SECRET, hidden
+from simswarm.scenario.redaction import redact
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.defaults import ADDRESS_POOL
@@ -259,7 +260,7 @@ class StackFile:
 
 def _hidden_variable(entry: str) -> str:
     name, _, value = entry.partition("=")
-    return f"{name}={hidden(value.encode())}" if value else entry
+    return f"{name}={redact(name, value.encode(), prefix=HIDDEN_PREFIX)}" if value else entry
 
 
 def _settings(spec: Json) -> Json:

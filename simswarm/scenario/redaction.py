@@ -1,0 +1,39 @@
+"""Replaces a variable's value by a text that keeps what simswarm infers from the value.
+
+    DB_PASSWORD=hunter2                       f52fbd
+    DATABASE_URL=postgres://me:pw@db/shop     FINGERPRINT-host-7bdc25
+    PGDATA=/pgdata                            /pgdata
+
+Simulations run on the redacted text, so a bundle replays without the secret. Hosts are stored as
+fingerprints because the name of an external host can be a secret too. Inference compares them with
+the fingerprints of the services' names.
+
+Invariant: inference and `audit` conclude the same from a redacted value as from the real value. An
+analysis that reads the value of another variable must add that variable to `_ANALYZED`.
+"""
+
+from __future__ import annotations
+
+import re
+
+from simswarm.scenario.host_names import encode_hosts
+from simswarm.swarm.model.secrets_configs import fingerprint
+
+_ANALYZED = re.compile(
+    r"PGDATA=/.*|(?i:TRAEFIK_\w+_(EXPOSEDBYDEFAULT=false|REFRESHSECONDS=[0-9]{1,6}s?))"
+)
+"""Settings of well-known images that are analyzed as they are, and are never secret."""
+
+
+def redact(name: str, value: bytes, *, prefix: str = "") -> str:
+    """Return the text that replaces a variable's value in simulations and bundles.
+
+    Args:
+        name: The variable's name, which tells whether a bare word is a host.
+        value: The real value.
+        prefix: A text to put before the fingerprint.
+    """
+    text = value.decode(errors="replace")
+    if _ANALYZED.fullmatch(f"{name}={text}"):
+        return text
+    return prefix + fingerprint(value) + encode_hosts(name, text)

@@ -1,0 +1,92 @@
+"""A redacted value gives the same inference as an inline value, and stays out of the bundle."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+import simswarm
+from simswarm.scenario.inference import infer
+from simswarm.scenario.loading.load import load_locked, load_scenario
+from simswarm.scenario.loading.write import lock
+from simswarm.scenario.redaction import redact
+
+URL = "postgres://me:hunter2@db:5432/app"
+
+
+@pytest.fixture(autouse=True)
+def project(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def load(web, **keys):
+    services = {name: {"image": "d:1"} for name in ("db", "zk1", "zk2")}
+    services["web"] = {"image": "w:1", "ports": ["80:80"], **web}
+    data = {"stack": {"services": services}, "traffic": [{"to": "web", "rate": "1/s"}]}
+    return load_scenario(json.dumps({"simswarm": 1, **data, **keys}))
+
+
+def assert_same_inference(redacted, inline):
+    locked = load_locked(lock(redacted))
+    assert infer(redacted).applications == infer(locked).applications == infer(inline).applications
+    assert "hunter2" not in lock(redacted) + repr(locked.services)
+
+
+@pytest.mark.parametrize(
+    ("line", "calls"),
+    [
+        (f"DATABASE_URL={URL}", 1),
+        (f'ANYTHING="{URL}"', 1),
+        ("DSN=host=db password=hunter2", 1),
+        ("STORE=me:hunter2@tcp(db:3306)/app", 1),
+        ("ZK1=zk1", 1),
+        ("MEMBERS=tasks.db", 1),
+        ("HOSTS=zk1:2181,zk2:2181", 1),
+        ("WAIT_HOSTS=zk1:2181,zk2:2181", 2),
+        ("JAVA_OPTS=-Da.host=zk1 -Db.host=zk2 -Dpassword=hunter2", 2),
+        ("HOOK_URL=https://hunter2.example.com/hunter2", 0),
+        ("POSTGRES_USER=db", 0),
+        ("CORS_ORIGINS=http://db", 0),
+    ],
+)
+def test_a_value_in_an_env_file_gives_the_calls_of_an_inline_value(tmp_path, line, calls):
+    (tmp_path / "web.env").write_text(f"{line}\r\n")
+    inline = load({"environment": [line]})
+    assert sum(len(found.calls) for found in infer(inline).applications.values()) == calls
+    assert_same_inference(load({"env_file": "web.env"}), inline)
+
+
+@pytest.mark.parametrize("name", ["DATABASE_URL", "DB_SECRET"])
+@pytest.mark.parametrize(
+    ("key", "text"),
+    [("environment", "STORE=%s"), ("environment", "A=jdbc:%s?ssl=1"), ("command", "--db=%s")],
+)
+def test_a_secret_variable_gives_the_calls_of_an_inline_value(name, key, text):
+    inline = load({key: [text % URL]})
+    assert infer(inline).has_dependencies
+    assert_same_inference(load({key: [text % f"${{{name}}}"]}, env={name: URL}), inline)
+
+
+def test_settings_that_are_analyzed_stay_readable():
+    assert redact("PGDATA", b"/pgdata") == "/pgdata"
+    assert redact("TRAEFIK_PROVIDERS_SWARM_EXPOSEDBYDEFAULT", b"false") == "false"
+
+
+def test_no_part_of_a_password_gets_its_own_fingerprint():
+    assert len(redact("DB_PASSWORD", b"hunter:2024")) == 6
+
+
+def test_requests_fail_without_a_database_that_only_a_secret_names():
+    scenario = load(
+        {"environment": ["DATABASE_URL"]},
+        env={"DATABASE_URL": URL},
+        cluster={"managers": 1, "workers": 0},
+        begin="converged",
+        until="8s",
+        events=[{"at": "1s", "docker": "service scale db=0"}],
+        expect=[{"availability": {"service": "web", "failed_requests": 0}}],
+    )
+    run = simswarm.run(scenario)
+    assert run.verdict == "fail"
+    assert simswarm.run(load_locked(run.lock())).digest == run.digest
