@@ -6,6 +6,7 @@ import os
 import shlex
 import time
 from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
 
@@ -76,6 +77,10 @@ SAVE = Annotated[Path | None, typer.Option(help="Write a page that shows each fi
 OUT = Annotated[
     Path, typer.Option(metavar="DIR", help="Save the findings' scenarios below this directory.")
 ]
+ALLOW_OUTSIDE_FILES = Annotated[
+    bool,
+    typer.Option("--allow-outside-files", help="Follow links and references out of the project."),
+]
 
 
 @guarded
@@ -92,6 +97,7 @@ def audit(
     fix: FIX = None,
     save: SAVE = None,
     out: OUT = AUDITS,
+    allow_outside_files: ALLOW_OUTSIDE_FILES = False,
     workers: JOBS = None,
     executor: EXECUTOR = "local",
     scheduler: SCHEDULER = None,
@@ -114,8 +120,9 @@ def audit(
         on, nodes = _copy_swarm(out, with_services=not files)
         files, on = (files, on) if files else ([on], None)
     variables = variable_settings(env, env_file)
-    subject = read_subject(files, on, variables)
-    old = None if against is None else read_subject(_files(against), on, variables, files)
+    read = partial(read_subject, allow_outside_files=allow_outside_files)
+    subject = read(files, on, variables)
+    old = None if against is None else read(_files(against), on, variables, files)
     wanted = out / f"{subject.name}-{_identify_stack(out, files, on, env, env_file)}"
     _check_outputs(subject, wanted, fix, save)
     warn_of_files(subject.warnings)

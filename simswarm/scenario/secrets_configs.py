@@ -147,6 +147,8 @@ def _read(kind: FileKind, path: str, files: Files) -> SecretOrConfigData:
     data = files.named.read(path, _KEPT[kind], MAX_BYTES, files.base)
     if kind == "env_file":
         return _hold_variables(data, _fingerprinted, files)
+    if files.named.is_untrusted:
+        return hold("secret", data)  # a config can be any file, such as .git/config
     return hold(kind, data, keep_secrets=files.keep_secrets)
 
 
@@ -154,7 +156,10 @@ def _hold_variables(
     data: bytes, hide: Callable[[re.Match[bytes]], bytes], files: Files
 ) -> SecretOrConfigData:
     # comments often hold old passwords
-    hidden = hold("config", _VALUE.sub(hide, _COMMENT.sub(b"", _without_loose_lines(data))))
+    text = _COMMENT.sub(b"", _without_loose_lines(data))
+    if files.named.is_untrusted:
+        text = _hide_foreign_lines(text, files.variables)
+    hidden = hold("config", _VALUE.sub(hide, text))
     return SecretOrConfigData(data, hidden.kept) if files.keep_secrets else hidden
 
 
@@ -175,6 +180,26 @@ def _without_loose_lines(data: bytes) -> bytes:
         if is_loose and name and not name.startswith(b"#"):
             lines[index] = _hidden_name(name, index + 1) + equals + value
         start += len(line) + 1
+    return b"\n".join(lines)
+
+
+def _hide_foreign_lines(data: bytes, variables: Mapping[str, str]) -> bytes:
+    """Hide the lines that neither set nor pass on a variable.
+
+    An untrusted stack can name any file as its `env_file`. Docker takes a password on a line of its
+    own for a name, and quotes invalid names in its errors.
+    """
+    lines = data.removeprefix(_BOM).split(b"\n")
+    for index, line in enumerate(lines):
+        name, equals, value = line.removesuffix(b"\r").lstrip().partition(b"=")
+        # Without a value it may be base64 with padding, which rarely has upper case and `_` alone.
+        is_set = value.strip(b"=") or (equals and name.isupper() and b"_" in name)
+        if is_set and _NAME.fullmatch(name.removeprefix(b"export ")):
+            continue
+        if not name:
+            lines[index] = equals
+        elif name.decode(errors="replace") not in variables:
+            lines[index] = _hidden_name(name, index + 1) + equals + value
     return b"\n".join(lines)
 
 

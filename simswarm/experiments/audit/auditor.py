@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor, as_completed
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -33,6 +34,7 @@ from simswarm.experiments.audit.report import Entry, Fix, Report, assumptions, e
 from simswarm.experiments.audit.subject import Subject, read_subject
 from simswarm.experiments.executor import process_pool, result_of
 from simswarm.scenario.model.audit import Acceptance
+from simswarm.scenario.text.settings import FlagValue
 
 Progress = Callable[[int, int, str], None]
 """Called with the numbers of finished and of planned runs, and with the present step."""
@@ -341,6 +343,7 @@ def audit(
     env: Mapping[str, str] | None = None,
     against: str | Path | None = None,
     jobs: int | None = None,
+    allow_outside_files: bool = False,
 ) -> Report:
     """Find what will go wrong with a stack, and try fixes, on all cores. No file is written.
 
@@ -350,15 +353,19 @@ def audit(
         env: The variables of the stack files.
         against: An older stack file; findings that it has too aren't new.
         jobs: The number of processes; default: one per core.
+        allow_outside_files: Follow links and references out of the project.
 
     Raises:
-        ScenarioError: a file is wrong, or the swarm refuses the stack.
+        ScenarioError: a file is wrong or outside the project, or the swarm refuses the stack.
     """
     files = [Path(source)] if isinstance(source, str | Path) else list(map(Path, source))
-    variables = {f'env["{name}"]': value for name, value in (env or {}).items()}
+    variables = {
+        f'env["{name}"]': FlagValue(value, "env", name) for name, value in (env or {}).items()
+    }
     where = None if on is None else Path(on)
-    subject = read_subject(files, where, variables)
-    old = None if against is None else read_subject([Path(against)], where, variables, files)
+    read = partial(read_subject, allow_outside_files=allow_outside_files)
+    subject = read(files, where, variables)
+    old = None if against is None else read([Path(against)], where, variables, files)
     with process_pool(jobs, imports_main=False) as pool:
         report = Auditor(pool).audit(subject, old)
         if report.is_interrupted:

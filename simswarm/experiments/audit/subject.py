@@ -27,8 +27,7 @@ from simswarm.scenario.loading.load import (
     default_name,
     load_data,
     looks_like_scenario,
-    read,
-    require_valid,
+    read_untrusted,
 )
 from simswarm.scenario.loading.missing import missing_settings
 from simswarm.scenario.loading.node_traits import may_mean, nodes_of
@@ -38,8 +37,9 @@ from simswarm.scenario.loading.write import as_file, flow
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.audit import AuditSettings
 from simswarm.scenario.model.copy import Copy
+from simswarm.scenario.text.confinement import Confinement, confine
 from simswarm.scenario.text.files import read_text
-from simswarm.scenario.text.settings import assign
+from simswarm.scenario.text.settings import FlagValue, assign
 from simswarm.swarm.base.errors import ScenarioError
 
 _KEPT = {"simswarm", "cluster", "images", "applications", "traffic", "audit"}
@@ -151,29 +151,44 @@ class Subject:
 
 
 def read_subject(
-    files: Sequence[Path], on: Path | None, variables: Settings, newer: Sequence[Path] = ()
+    files: Sequence[Path],
+    on: Path | None,
+    variables: Settings,
+    newer: Sequence[Path] = (),
+    *,
+    allow_outside_files: bool = False,
 ) -> Subject:
-    """Read stack files or a scenario.
+    """Read stack files or a scenario, which may come from an untrusted pull request.
 
     Args:
         files: Stack files, which are merged, or one scenario.
         on: A scenario whose cluster, images, applications and traffic to use for the stack files.
         variables: The settings of `env`.
         newer: If `files` are an older version of a stack, the files of the present one.
+        allow_outside_files: Follow links and references out of the project.
 
     Raises:
-        ScenarioError: a file is wrong, or there is no service.
+        ScenarioError: a file is wrong or outside the project, or there is no service.
     """
+    flags = (value for value in variables.values() if isinstance(value, FlagValue))
+    named = [*files, *newer, *dict.fromkeys(Path(flag.file) for flag in flags if flag.file)]
+
+    def confine_to(*sources: Path) -> Confinement:
+        return Confinement(None) if allow_outside_files else confine(sources, named)
+
+    confinement = confine_to(files[0])
     if newer and is_scenario(newer[0]) and not is_scenario(files[0]):
         on = newer[0]
     if is_scenario(files[0]):
         if on is not None or files[1:]:
             raise ScenarioError(f"{files[0]} is a scenario, which has its own stack and cluster")
-        reading = require_valid(*read(files[0], variables))
+        reading = read_untrusted(files[0], variables, confinement)
         around, name = reading.scenario, reading.scenario.name
     else:
-        given = None if on is None else _read_around(on, newer or files, variables)
-        reading = _read_stack(files, given, variables)
+        given, present = None, newer or files
+        if on is not None:
+            given = _read_around(on, present, variables, confine_to(on, present[0]))
+        reading = _read_stack(files, given, variables, confinement)
         around, name = given or reading.scenario, default_name(str(files[0]))
     require_swarm(around)
     if not reading.scenario.services:
@@ -181,12 +196,14 @@ def read_subject(
     return _on_cluster(_subject(name, reading, around))
 
 
-def _read_around(on: Path, files: Sequence[Path], variables: Settings) -> Scenario:
+def _read_around(
+    on: Path, files: Sequence[Path], variables: Settings, confinement: Confinement
+) -> Scenario:
     """Read the scenario of `--on`. Without a stack, it speaks of the services in `files`."""
     keys = set(re.findall(r"^(\w+):", read_text(on)[0], re.MULTILINE))
     if "stack" not in keys and keys & {"applications", "traffic"}:
         variables = {**variables, "stack": [str(file.absolute()) for file in files]}
-    return require_valid(*read(on, variables)).scenario
+    return read_untrusted(on, variables, confinement).scenario
 
 
 def is_scenario(file: Path) -> bool:
@@ -194,17 +211,22 @@ def is_scenario(file: Path) -> bool:
     return looks_like_scenario(read_text(file)[0])
 
 
-def _read_stack(files: Sequence[Path], on: Scenario | None, variables: Settings) -> Reading:
+def _read_stack(
+    files: Sequence[Path], on: Scenario | None, variables: Settings, confinement: Confinement
+) -> Reading:
     source: Json = {"simswarm": 1, "stack": [str(file) for file in files]}
     if on is not None:
         versions = on.cluster.model_dump(include={"engine", "client"}, exclude_defaults=True)
-        source |= {"env": dict(on.variables), "cluster": versions}
+        source["cluster"] = versions
+        # As a setting, the values are neither quoted in errors nor redacted a second time.
+        variables = {"env": FlagValue(dict(on.all_variables), "--on", "env"), **variables}
     try:
-        return require_valid(*read(as_file(source), variables))
+        return read_untrusted(as_file(source), variables, confinement)
     except ScenarioErrors:
         if source.get("cluster"):
             raise
-        return require_valid(*read(as_file(source), {**variables, "cluster.client": NEWEST_CLIENT}))
+        variables = {**variables, "cluster.client": NEWEST_CLIENT}
+        return read_untrusted(as_file(source), variables, confinement)
 
 
 def _subject(name: str, reading: Reading, around: Scenario) -> Subject:

@@ -45,7 +45,8 @@ from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.environment import is_secret
 from simswarm.scenario.model.origin import Origin
 from simswarm.scenario.secrets_configs import Files
-from simswarm.scenario.text.files import NamedFiles, Unreadable, read_text
+from simswarm.scenario.text.confinement import Confinement
+from simswarm.scenario.text.files import NamedFiles, Unreadable, read_text, withhold_foreign_text
 from simswarm.scenario.text.settings import BadPath, FlagValue, assign, steps
 from simswarm.scenario.text.translate import Translator
 from simswarm.yamltext import Document, Path
@@ -127,6 +128,26 @@ def load_for_plan(source: str | FilePath, set: Settings) -> Scenario:
     """
     loading = _Loader(_document(source), NamedFiles.of(source), keep_secrets=True, for_plan=True)
     return require_valid(*loading.run(set)).scenario
+
+
+def read_untrusted(source: str | FilePath, settings: Settings, confinement: Confinement) -> Reading:
+    """Read a scenario whose author may see all results and errors, but must learn no secret.
+
+    Secret variables are masked in every use, and configs are kept as fingerprints.
+
+    Args:
+        source: The path of a file, or a text.
+        settings: Values to put in place of the file's, by path.
+        confinement: The files that the scenario and its stacks may name.
+
+    Raises:
+        ScenarioErrors: the scenario is wrong, names a forbidden file, or can't be run yet.
+    """
+    try:
+        loader = _Loader(_document(source), NamedFiles.of(source, confinement))
+        return require_valid(*loader.run(settings))
+    except ScenarioErrors as errors:
+        raise ScenarioErrors(withhold_foreign_text(errors.problems)) from None
 
 
 def require_valid(
@@ -364,7 +385,10 @@ class _Loader:
         )
         stacks = StackReader(self._document, settings)
         unread, prepared = prepared, stacks.replace(prepared)
-        environment = environment.for_uses(stacks.uses)
+        if self._named.is_untrusted:
+            environment = environment.mask_uses(stacks.uses, self._named)
+        else:
+            environment = environment.for_uses(stacks.uses)
         if not self._keep_secrets and environment.hidden() != environment:
             environment, with_real_values = environment.hidden(), stacks.problems
             stacks = StackReader(self._document, settings._replace(variables=environment.values))

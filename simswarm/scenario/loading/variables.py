@@ -4,12 +4,15 @@ Hiding a value must not change what a stack does, and only its use tells a path 
 begins with a slash. So the stacks are first read with the real values, and a variable that looks
 like a secret keeps its value if Swarm acts on it (`Environment.for_uses`). Then they are read
 again with the other secrets hidden, and what docker refuses of the real values is still an error.
+An untrusted stack could choose such a use in order to see the value, so it gets a placeholder
+instead (`Environment.mask_uses`).
 
 Not here: which values look like secrets, and the syntax of the files (`model/environment.py`).
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -25,6 +28,7 @@ from simswarm.docker.compose.variables import VariableUse
 from simswarm.docker.flags import BadValue
 from simswarm.problems import Problem
 from simswarm.scenario.model import Event, Scenario, actions
+from simswarm.scenario.model.copy import HIDDEN_PREFIX
 from simswarm.scenario.model.environment import (
     BadLine,
     Variable,
@@ -76,6 +80,29 @@ class Environment(NamedTuple):
                 )
         return self._replace(variables=variables, remarks=tuple(remarks))
 
+    def mask_uses(self, uses: Sequence[VariableUse], named: NamedFiles) -> Environment:
+        """Choose placeholders for the secrets whose values Swarm acts on.
+
+        Args:
+            uses: The uses of variables in all stacks.
+            named: Learns the placeholders, so that it still finds files, and gets the warnings.
+        """
+        variables = dict(self.variables)
+        needed = {use.name: use.place for use in reversed(uses) if not use.is_passed_on}
+        for name, variable in self.variables.items():
+            if not variable.sha256 or name not in needed:
+                continue
+            warning = f"{name} looks like a secret, so {needed[name]} gets a placeholder"
+            named.warnings[f"{warning}; rename the variable if it is no secret"] = name
+            if not variable.is_hidden:
+                # A path must stay a path, or a bind mount would become a volume. The prefix keeps
+                # a fingerprint of six decimal digits from being accepted as a number.
+                root = re.match(r"(\.{0,2}|~)/", variable.value)
+                placeholder = f"{root[0] if root else ''}{HIDDEN_PREFIX}{variable.sha256}"
+                variables[name] = Variable(variable.value, placeholder)
+                named.masked[placeholder] = variable.value
+        return self._replace(variables=variables)
+
     def hidden(self) -> Environment:
         """Replace the values of secrets by their fingerprints."""
         variables = {
@@ -100,8 +127,13 @@ class Environment(NamedTuple):
     def _explained(self, problem: Problem) -> Problem:
         """Add a hint to an error in a stack file that quotes a fingerprint: bundles contain it in
         place of a value that looks secret."""
+        line = problem.excerpt[-1][1] if problem.excerpt else ""
+        marked = re.findall(r"\$\{?(\w+)", line[problem.column - 1 :][: problem.length])
         for name, one in self.variables.items():
-            if problem.is_error and one.is_hidden and one.value in problem.message:
+            is_cause = one.value in problem.message or (
+                HIDDEN_PREFIX in one.value and name in marked
+            )
+            if problem.is_error and one.is_hidden and is_cause:
                 hint = f"'{one.value}' stands for {name}, which looks like a secret: rename it"
                 return problem._replace(hint=hint)
         return problem

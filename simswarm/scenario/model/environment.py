@@ -34,6 +34,11 @@ _PRIVATE = re.compile(
     r"://[^/\s:@]*:[^/\s@]+@|^[\w.-]+:\S+@(?!sha\d+:)|(?i:password|pwd)=\S|PRIVATE KEY-----"
 )
 """A URL or connection string with a password, or a key."""
+_TOKEN = re.compile(
+    r"\b(gh[opsur]_|github_pat_|glpat-|dckr_pat_|[rs]k_(live|test)_|xox[abps]-|AKIA|eyJ)[\w-]{8}"
+    r"|://[\w-]{16,}@|[?&;]\w{0,20}(?i:token|secret|key|sig)=\S"
+)
+"""An access token of a well-known provider, or a token in a URL."""
 _LINE = re.compile(
     r"""[ \t]*(?:export[ \t]+)?(?P<name>[A-Za-z_][\w.-]*)[ \t]*=[ \t]*
     (?:'(?P<literal>[^']*)'|"(?P<quoted>(?:[^"\\]|\\.)*)"|(?P<plain>(?:[^\s#]|[^\S\n]+(?!\#)[^\s]|\#)*))
@@ -59,7 +64,7 @@ class Variable(Value, frozen=True):
 
 def is_secret(name: str, value: str) -> bool:
     """Return True if a variable seems to hold a secret, by its name or its value."""
-    if _PRIVATE.search(value):
+    if _PRIVATE.search(value) or _TOKEN.search(value):
         return True
     if value.lower() in ("", *_SWITCHES) or (name in _SHELL_FOLDERS and value.startswith("/")):
         return False

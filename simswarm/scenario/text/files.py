@@ -1,17 +1,21 @@
 """Reads a scenario and the files that it names, and reports why one can't be read.
 
 A scenario may come from somebody else, and its run's bundle may go back to them. So every file that
-it names is read by `NamedFiles.read`, which warns of those that seem private.
+it names is read by `NamedFiles.read`, which warns of those that seem private. A warning
+protects nobody in a pipeline, so `audit` reads with a `Confinement` and keeps nothing private.
 """
 
 from __future__ import annotations
 
 import errno
+import re
+from collections.abc import Sequence
 from pathlib import Path as FilePath
 from typing import Literal
 
 from simswarm.problems import Problem, ScenarioErrors, did_you_mean
 from simswarm.scenario.shipped import shipped_scenarios
+from simswarm.scenario.text.confinement import OUTSIDE, Confinement
 from simswarm.userfiles import open_file, read_file
 
 TEXT_NAME = "scenario"
@@ -19,6 +23,9 @@ TEXT_NAME = "scenario"
 MAX_BYTES = 8_000_000
 _OTHERS = 0o044
 """The right to read, of a file's group and of everybody."""
+_TOP_KEY = re.compile(
+    r"""(^|[{,])[ \t]*["']?(simswarm|services|networks|volumes)["']? *:""", re.MULTILINE
+)
 
 Kept = Literal["content", "variables", "fingerprint"]
 """The part of a file that bundles, pages and recordings contain."""
@@ -96,14 +103,23 @@ def _decoded(content: bytes, path: FilePath) -> str:
 class NamedFiles:
     """The files that one scenario names: stacks, variables, configs and secrets."""
 
-    def __init__(self, folder: FilePath | None, scenario: FilePath | None = None) -> None:
+    def __init__(
+        self,
+        folder: FilePath | None,
+        scenario: FilePath | None = None,
+        confinement: Confinement | None = None,
+    ) -> None:
         """Prepare to read.
 
         Args:
             folder: The scenario's folder; None: it stands alone, and no file is read.
             scenario: The scenario's own file, if it has one.
+            confinement: The files that an untrusted scenario may read; None if it is trusted.
         """
         self.folder, self._scenario = folder, scenario
+        self._confinement = confinement
+        self.masked: dict[str, str] = {}
+        """The real values of the placeholders that stand for secret variables in paths."""
         self.names: list[str] = []
         """The names of all files that were asked for, read or not."""
         self.paths: list[FilePath] = [] if scenario is None else [scenario.absolute()]
@@ -113,10 +129,15 @@ class NamedFiles:
         self._secrets: set[FilePath] = set()
         self._contents: dict[FilePath, str] = {}
 
+    @property
+    def is_untrusted(self) -> bool:
+        """True if the scenario's author must not learn any secret or the content of any file."""
+        return self._confinement is not None
+
     @classmethod
-    def of(cls, source: str | FilePath) -> NamedFiles:
+    def of(cls, source: str | FilePath, confinement: Confinement | None = None) -> NamedFiles:
         """Return the reader for a scenario's file or text."""
-        return cls(base_folder(source), None if is_text(source) else FilePath(source))
+        return cls(base_folder(source), None if is_text(source) else FilePath(source), confinement)
 
     def read(self, name: str, kept: Kept, max_bytes: int, base: FilePath | None = None) -> bytes:
         """Return the first `max_bytes` bytes of a file, and warn if it seems private.
@@ -133,13 +154,17 @@ class NamedFiles:
         self.names.append(name)
         if self.folder is None:
             raise PermissionError(errno.EPERM, "this scenario stands alone")
-        path = (base or self.folder) / name
+        path = (base or self.folder) / self._unmask(name)
         try:
+            if self._confinement is not None and not self._confinement.allows(path):
+                raise PermissionError(errno.EPERM, OUTSIDE)
             with open_file(path) as stream:
                 content = stream.read(max_bytes)
         except ValueError:  # a NUL in the name
             raise OSError(errno.EINVAL, "Invalid argument") from None
         self.paths.append(path.absolute())
+        if self.is_untrusted:
+            return content  # nothing private is kept, so there is nothing to warn of
         why = _why_foreign(path, self.folder)
         if not why and kept != "fingerprint":  # the file of a secret is meant to be private
             why = self._why_private(path, self.folder, content)
@@ -149,6 +174,11 @@ class NamedFiles:
             self._warn(name, kept, why)
         self._note_use(path.resolve(), name, kept)
         return content
+
+    def _unmask(self, name: str) -> str:
+        for placeholder, value in self.masked.items():
+            name = name.replace(placeholder, value)
+        return name
 
     def _note_use(self, file: FilePath, name: str, kept: Kept) -> None:
         """Warn of a secret's file whose content is kept for another use, in either order."""
@@ -185,6 +215,27 @@ class NamedFiles:
         # where the scenario and its folder are closed as well, that is their owner's habit
         is_habit = _is_closed(folder) and _is_closed(self._scenario or folder)
         return "only its owner may read it" if _is_closed(path) and not is_habit else ""
+
+
+def withhold_foreign_text(problems: Sequence[Problem]) -> list[Problem]:
+    """Replace the problems of files that are neither stacks nor scenarios, which quote them.
+
+    An untrusted author can name any file as a stack, such as `.env`, in order to read the error.
+    """
+    foreign = [
+        file for file in dict.fromkeys(problem.file for problem in problems) if _is_foreign(file)
+    ]
+    message = "expected a stack file or a scenario, but found no key 'services' or 'simswarm'"
+    hint = "the file may be private, so it isn't quoted; `simswarm check` shows the details"
+    replaced = [Problem("E004", message, file, 1, 1, hint) for file in foreign]
+    return [*replaced, *(problem for problem in problems if problem.file not in foreign)]
+
+
+def _is_foreign(file: str) -> bool:
+    try:
+        return _TOP_KEY.search(_lines(file_text(FilePath(file)))) is None
+    except Unreadable:
+        return False
 
 
 def _why_foreign(path: FilePath, folder: FilePath) -> str:

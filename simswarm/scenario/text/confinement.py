@@ -1,0 +1,60 @@
+"""Decides which files an untrusted stack or scenario, such as a pull request's, may read."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from simswarm.swarm.base.errors import ScenarioError
+from simswarm.userfiles import real_path
+
+OUTSIDE = "it leads out of the project; if you trust the project, pass --allow-outside-files"
+
+
+@dataclass(frozen=True)
+class Confinement:
+    """The files that may be read."""
+
+    allowed: tuple[Path, ...] | None
+    """The real paths of directories and single files; None allows every file."""
+
+    def allows(self, path: Path) -> bool:
+        """Return True if a path may be read, after following all links."""
+        return self.allowed is None or any(map(real_path(path).is_relative_to, self.allowed))
+
+
+def confine(sources: Sequence[Path], others: Sequence[Path]) -> Confinement:
+    """Allow the files that the user has named, and the projects that they refer to.
+
+    Args:
+        sources: The files whose whole projects may be read.
+        others: Further files, which don't give access to their neighbors.
+
+    Raises:
+        ScenarioError: one of the files is a link out of its project, or lies behind such a link.
+    """
+    for file in (*sources, *others):
+        if not real_path(file).is_relative_to(find_project(file)):
+            raise ScenarioError(f"{file} is not read, because of a link: {OUTSIDE}")
+    return Confinement((*map(find_project, sources), *map(real_path, others)))
+
+
+def find_project(file: Path) -> Path:
+    """Return the real path of the project that a file belongs to.
+
+    The project is the file's Git checkout, or else the current directory if the file is below it,
+    or else the file's own directory.
+    """
+    # Links aren't followed here: whoever planted a link would choose the project.
+    path, home = Path(os.path.abspath(file)), real_path(Path(os.path.expanduser("~")))
+    parents = [parent for parent in path.parents if real_path(parent) == parent]
+    # The home directory has the user's credentials, even if it is a checkout of dotfiles.
+    candidates = [parent for parent in parents if not home.is_relative_to(parent)]
+    for parent in candidates:
+        if os.path.lexists(parent / ".git"):
+            return parent
+    if Path.cwd() in candidates:
+        return Path.cwd()
+    return real_path(path.parent)
