@@ -97,7 +97,7 @@ def test_a_machine_that_joins_while_all_managers_are_down_gets_in_when_they_are_
 until: 40s
 events:
   - {at: 1s, for: 2s, crash: managers}
-  - {at: 2s, join: w9}
+  - {at: 2s, join: w9, may_fail: true}
 expect:
   - {at_end: nodes.w9.status == 'ready'}
 """)

@@ -135,7 +135,7 @@ class Run:
 
     @property
     def unmet_premises(self) -> list[UnmetPremise]:
-        """What the scenario describes and the run didn't do, such as an event whose command failed.
+        """The parts of the scenario that didn't happen, such as an event whose command failed.
         A run with an unmet premise doesn't pass."""
         return [UnmetPremise(**premise) for premise in self.result.get("unmet_premises", ())]
 

@@ -35,7 +35,7 @@ def one_check(monkeypatch):
 
 
 def test_a_run_goes_on_until_nothing_is_missing():
-    run = simswarm.run(SCENARIO % "{at: 7s, crash: w1}")
+    run = simswarm.run(SCENARIO % "{at: 7s, crash: w1, may_fail: true}")
     assert (run.verdict, run.result["simulated_seconds"]) == ("pass", 10)
     assert run.result["outcome"] == {"settling_began": 5, "not_judged": None, "quirks": []}
     assert run.result["nodes"]["w1"]["up"], "no event fires after the end"

@@ -1,0 +1,180 @@
+"""A run passes only if its events took effect, and every way to run a scenario says so."""
+
+from __future__ import annotations
+
+import shlex
+
+import pytest
+
+import simswarm
+from simswarm.cli.app import run as run_command
+from simswarm.experiments.hunt.raft.run import HELD, UNKNOWN
+from simswarm.experiments.hunt.swarm.failures import run_scenario
+from simswarm.experiments.hunt.swarm.target import Swarm, caught
+from simswarm.experiments.testing.items import _lines_of
+from simswarm.experiments.testing.recorded import RecordedCluster
+from simswarm.experiments.validate.runs import simulate_here
+from simswarm.runner import waiting
+from simswarm.runner.cluster import CommandFailed
+from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.loading.write import lock
+from simswarm.testing import simulate
+
+HEAD = """simswarm: 1
+cluster: {managers: 1, workers: 1, network: perfect}
+stack: {services: {web: {image: "web:1", ports: ["80:80"]}}}
+until: 6s
+"""
+TYPO = "{id: up, at: 1s, docker: service update --image web:2 shop_web}"
+CREATE = "{at: 3s, docker: service create --name api web:1}"
+ERROR = "nodes.m1.last_command.error"
+
+
+def write_scenario(*events: str, expect: str = "at_end: time > 1") -> str:
+    return f"{HEAD}events: [{', '.join(events)}]\nexpect: [{{{expect}}}]\n"
+
+
+@pytest.mark.parametrize(
+    ("event", "reason"),
+    [
+        ("at: 1s, docker: service update --force api", "service api not found"),
+        ("at: 1s, docker: {command: service scale api=2, retry: 1s}", "failed"),
+        ("at: 1s, scale: {web: 2, api: 2}", "failed"),
+        ("every: 2s, rollback: web", "does not have a previous spec"),
+        ("at: 1s, leave: all", "'docker swarm leave' failed"),
+        ("at: 1s, join: w1", "already part of a swarm"),
+        ("at: 6s, scale: {web: 2}", "had not finished"),
+        ("at: 1s, patch: w1", "'patch w1' had not finished"),
+        ("at: 1s, drain: zone=x", "matched no node"),
+        ("at: 1s, crash: [random(workers), followers]", "'followers' matched no node"),
+        ("at: 1s, partition: [[w1], [running(api)]]", "'running(api)' matched no node"),
+        ("at: 1s, partition: [[all]]", "nothing is cut"),
+        ("at: 1s, container: web.7", "no container web.7"),
+        ("at: 7s, crash: w1", "the run ended before the event was due"),
+        ("when: raft.members > 1, crash: w1", "never became true"),
+        ("when: raft.members == 1, crash: w1", "true from the start"),
+    ],
+)
+def test_an_event_without_effect_leaves_a_run_undecided_unless_it_may_fail(event, reason):
+    run = simswarm.run(write_scenario(f"{{id: it, {event}}}"))
+    (premise,) = run.unmet_premises
+    assert (run.verdict, premise.name, premise.line) == ("undecided", "event 'it'", 5)
+    assert reason in premise.message
+    assert simswarm.run(run.lock()).verdict == "undecided"
+    allowed = simswarm.run(write_scenario(f"{{id: it, {event}, may_fail: true}}"))
+    assert (allowed.verdict, allowed.digest) == ("pass", run.digest)
+
+
+@pytest.mark.parametrize(
+    "event",
+    [
+        "{at: 1s, docker: {command: service scale api=2, retry: 1s}}",
+        "{every: 2s, remove: api}",
+        "{at: 1s, restart: all}",
+        "{at: 1s, drain: w1, for: 5s}",
+    ],
+)
+def test_one_success_is_enough(event):
+    assert simswarm.run(write_scenario(event, CREATE)).verdict == "pass"
+
+
+@pytest.mark.parametrize(
+    ("expect", "unmet"),
+    [
+        (f"eventually: \"{ERROR}.contains('shop_web')\"", ["event 2 (rollback)"]),
+        (f"at_end: \"{ERROR} != ''\"", ["event 'up'"]),
+        ("at_end: \"events.up.error != ''\"", ["event 2 (rollback)"]),
+        ("never: \"nodes.w1.last_command.error == 'x'\"", ["event 'up'", "event 2 (rollback)"]),
+    ],
+)
+def test_an_expectation_allows_only_the_failure_that_it_has_read(expect, unmet):
+    run = simswarm.run(write_scenario(TYPO, "{at: 3s, rollback: web}", expect=expect))
+    assert run.expectations[0].verdict == "pass"
+    assert [premise.name for premise in run.unmet_premises] == unmet
+
+
+def test_a_failing_run_still_fails():
+    assert simswarm.run(write_scenario(TYPO, expect="at_end: time < 1")).verdict == "fail"
+
+
+@pytest.mark.parametrize("action", ["rollback: web", "crash: followers"])
+def test_an_expectation_can_count_from_an_event_that_may_fail(action):
+    event = f"{{id: it, at: 1s, {action}, may_fail: true}}"
+    text = write_scenario(event, expect="eventually: time > 2, after: it")
+    assert simswarm.run(text).verdict == "pass"
+
+
+@pytest.mark.parametrize(
+    ("event", "window", "unmet"),
+    [
+        (TYPO, "1s..5s", []),
+        ("{at: 1s, crash: followers}", "1s..5s", ["event 1 (crash)"]),
+        ("{after: nemesis, note: over}", "7s..9s", ["event 1 (note)", "nemesis"]),
+    ],
+)
+def test_a_nemesis_allows_only_commands_to_fail(event, window, unmet):
+    nemesis = f"nemesis: {{between: {window}, every: 1s, for: 1s}}"
+    run = simswarm.run(write_scenario(event) + nemesis)
+    assert [premise.name for premise in run.unmet_premises] == unmet
+
+
+def test_gossip_that_never_settles_is_reported(monkeypatch):
+    monkeypatch.setattr(waiting, "unknown_member", lambda view: "m1 doesn't know w1")
+    run = simswarm.run(f"{HEAD}traffic: [{{to: web, rate: 1/s}}]")
+    assert run.verdict == "undecided"
+    assert "m1 doesn't know w1" in run.unmet_premises[0].message
+
+
+@pytest.mark.parametrize(
+    ("command", "text"),
+    [
+        ("run s.yaml", "UNDECIDED  event 'up'"),
+        ("run s.yaml --format json", "event 'up'"),
+        ("run s.yaml --format junit", 'errors="1"'),
+        ("run s.yaml --format github", "::error file=s.yaml,line=5"),
+        ("run s.yaml --fork-at 2s --with 'crash: followers'", "UNDECIDED  event 'fork'"),
+        ("sweep s.yaml --seeds 1..1 -j 1", "event 'up'"),
+    ],
+)
+def test_commands_name_the_event(command, text, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "s.yaml").write_text(write_scenario(TYPO, expect="leader_elected: 5s"))
+    assert run_command(shlex.split(command)) == 3
+    assert text in capsys.readouterr().out
+
+
+def test_tests_pages_and_validations_name_the_event():
+    text = write_scenario(TYPO)
+    with pytest.raises(AssertionError, match="event 'up'"):
+        simulate(text)
+    run = simswarm.run(text)
+    assert next(_lines_of(run)).startswith("undecided  event 'up'")
+    assert "event 'up'" in run.recording().heading().summary
+    (sample,) = simulate_here(run.lock(), [1])
+    assert [outcome.verdict for outcome in sample.outcomes.values()] == ["undecided"]
+
+
+@pytest.mark.parametrize(("listen", "verdict"), [("0s", HELD), ("never", UNKNOWN)])
+def test_a_hunt_allows_failed_commands_but_needs_a_successful_request(listen, verdict):
+    traffic = f'traffic: [{{to: web, rate: 2/s}}]\nimages: {{"web:1": {{listen: {listen}}}}}'
+    hunt = Swarm(lock(load_scenario(write_scenario(TYPO) + traffic)), "calm")
+    ((_, outcome),) = hunt.outcomes([1])
+    assert outcome.verdict == verdict
+
+
+def test_a_counterexample_marks_the_events_that_failed():
+    scenario = load_scenario(write_scenario(TYPO, CREATE, expect="at_end: time < 1"))
+    saved = load_scenario(caught(1, scenario, run_scenario(scenario), 2).text)
+    assert [event.may_fail for event in saved.events] == [True, None]
+
+
+def test_a_recorded_cluster_marks_the_events_that_failed():
+    swarm = RecordedCluster(1, 1)
+    with pytest.raises(CommandFailed):
+        swarm.docker("service rm web")
+    swarm.crash("w1")
+    swarm.crash("followers")
+    swarm.advance("1s")
+    run, is_same = swarm.replay(swarm.scenario())
+    assert (run.verdict, is_same) == ("pass", True)
+    assert [event.may_fail for event in run.scenario.events] == [True, None, True]
