@@ -218,6 +218,9 @@ class ScenarioContext:
     ) -> None:
         self._world, self._view, self._action = world, view, action
         self._variables = scenario.variables
+        host = parse(action.command).host
+        self.node = scenario.cluster.nodes_by_hostname.get(host, host) if host else host
+        """The node that `--host` names, if the command has that flag."""
         self.registry = digest_lookup(world, scenario)
 
     @property
@@ -254,11 +257,11 @@ class ScenarioContext:
 
     @property
     def _host(self) -> str:
-        return parse(self._action.command).host or next(iter(self._view.nodes))
+        return self.node or next(iter(self._view.nodes))
 
     def network_copies(self) -> Sequence[Network]:
         """Return the swarm's networks that the node that is asked has."""
-        host = parse(self._action.command).host or self._view.some_manager()
+        host = self.node or self._view.some_manager()
         return self._view.network_copies(host)
 
     def token(self, role: str) -> str:
@@ -300,11 +303,11 @@ def docker_request(
     Raises:
         UsageError: docker's client refuses the command line.
     """
-    line = parse(action.command)
+    line, context = parse(action.command), ScenarioContext(world, view, action, scenario)
     return ClientRequest(
         action.command.removeprefix("docker ").strip(),
-        partial(line.command.start, ScenarioContext(world, view, action, scenario)),
-        host=line.host,
+        partial(line.command.start, context),
+        host=context.node,
         retry=action.retry,
         client="docker",
         deploys=_deployment(line.command, action),

@@ -45,7 +45,7 @@ from simswarm.runner.runner import ScenarioRunner
 from simswarm.runner.state.targets import named_nodes
 from simswarm.scenario.grammar.targets import WORDS
 from simswarm.scenario.loading.lint import unused_image_notes
-from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.loading.load import load_interactive
 from simswarm.scenario.loading.stacks import parse_docker_action
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.text.files import NamedFiles
@@ -128,7 +128,7 @@ class Cluster:
         if begin is not None:
             settings["begin"] = begin
         with errors_at("Cluster()"):
-            scenario = load_scenario("simswarm: 1\nname: cluster\n", settings, runnable=True)
+            scenario = load_interactive("simswarm: 1\nname: cluster\n", settings)
         _warn_of_misspelt_images(scenario)
         self._runner = ScenarioRunner(scenario, seed=seed, shares_objects=self._shares_objects)
         self._runner.form()

@@ -15,6 +15,7 @@ until: 20s
 stack: {services: {web: {image: i:1, deploy: {replicas: 2}}}}
 events:
 """
+JOINS_LATER = "{at: 10s, join: m9}"
 
 
 def played(*events: str, **more):
@@ -29,19 +30,19 @@ def played(*events: str, **more):
         "partition: [[m9], [w1]]",
     ],
 )
-def test_a_node_that_does_not_exist_is_a_warning_with_its_line(action):
-    run = played(f"{{at: 1s, {action}}}")
-    assert run.verdict == "pass"
+def test_a_node_that_has_not_joined_yet_is_reported_with_its_line(action):
+    run = played(f"{{at: 1s, {action}}}", JOINS_LATER)
+    assert run.verdict == "undecided"
     assert "line 7: there is no node m9" in run.result["warnings"]
 
 
 def test_the_nodes_that_do_exist_are_crashed_all_the_same():
-    run = played("{at: 1s, crash: [m9, w1]}")
+    run = played("{at: 1s, crash: [m9, w1]}", JOINS_LATER)
     assert [record.node for record in run.trace.records("process.crash")] == ["w1"]
 
 
 def test_healing_nobody_heals_nothing():
-    run = played("{at: 1s, heal: m9}")
+    run = played("{at: 1s, heal: m9}", JOINS_LATER)
     assert not run.trace.records("network.heal")
 
 
@@ -51,7 +52,7 @@ def test_a_partition_with_everybody_on_one_side_says_that_it_cuts_nothing():
 
 
 def test_a_command_to_a_host_that_does_not_exist_is_a_refused_call():
-    run = played('{id: lost, at: 1s, docker: "--host m9 service scale web=3"}')
+    run = played('{id: lost, at: 1s, docker: "--host m9 service scale web=3"}', JOINS_LATER)
     (call,) = [record for record in run.trace.records("call") if record.get("event") == "lost"]
     assert call.get("target") == "m9"
     assert "no such host" in call.get("error")

@@ -49,6 +49,8 @@ LEADS = "raft.leader != '' || raft.members_reachable * 2 <= raft.members"
 def storm(events: list[dict[str, Any]]) -> dict[str, Any]:
     """A scenario with these events and a calm end."""
     web = {"image": "shop/web:1", "deploy": {"replicas": 4}}
+    absent = set(NEW) - {event["join"]["node"] for event in events if "join" in event}
+    events = [{**event, "may_fail": True} for event in events if event.get("promote") not in absent]
     return {
         "cluster": {"managers": 3, "workers": 3},
         "stack": {"services": {"web": web}},

@@ -194,6 +194,7 @@ def test_what_depends_on_an_event_that_hit_nobody_is_undecided(event, reason):
 events:
   - {{id: lost, at: 0s, {event}}}
   - {{id: later, after: lost + 1s, note: so long after}}
+  - {{at: 11s, join: w7}}
 until: 12s
 expect:
   - {{name: after, converged: {{after: lost, within: 5s}}}}

@@ -161,6 +161,9 @@ class RecordedCluster(Cluster):
         if title:
             parts["title"] = title
         parts |= self._parts
+        if described := parts["cluster"].get("nodes"):  # some of them may never have joined
+            nodes = {node: described[node] for node in described if node in self._view.nodes}
+            parts["cluster"] = {**parts["cluster"], "nodes": nodes}
         if isinstance(self._stack, str):
             parts["stack"] = os.path.relpath(self._stack, beside or Path())
         elif self._stack is not None:

@@ -26,7 +26,7 @@ from simswarm.runner.runner import ScenarioRunner, require_swarm
 from simswarm.runner.serve.streams import POLL_SECONDS
 from simswarm.runner.serve.timestamps import Timestamps
 from simswarm.runner.state.variables import snapshot
-from simswarm.scenario.loading.load import load_locked, load_scenario
+from simswarm.scenario.loading.load import load_interactive, load_locked
 from simswarm.scenario.loading.variables import used_variables, without_variables
 from simswarm.scenario.loading.write import in_words, written
 from simswarm.scenario.model import Event, Scenario, actions
@@ -63,7 +63,7 @@ def load_served(file: str | None, settings: Mapping[str, Any]) -> Scenario:
         ScenarioError: it is invalid, or describes no whole swarm.
     """
     source = DEFAULT_SCENARIO if file is None else find_scenario(file)
-    scenario = load_scenario(source, settings, runnable=True)
+    scenario = load_interactive(source, settings)
     require_swarm(scenario)
     unset = {"commands", "digests"} - scenario.cluster.model_fields_set
     cluster = scenario.cluster.model_copy(update=dict.fromkeys(sorted(unset), True))
@@ -109,7 +109,7 @@ class Session:
         self._number = len(events)
         self._used_variables: set[str] = set()
         self.joining = {event.join.node for event in events if event.join is not None}
-        """The nodes that events have let join, or will."""
+        """The nodes that events have let join, or will at a known time."""
         self._spool = tempfile.TemporaryFile("w+", encoding="utf-8")  # noqa: SIM115 - see close
         self._spool.writelines(f"- {in_words(event)}\n" for event in events)
         self._anchor = (time.monotonic(), 0)
@@ -336,6 +336,8 @@ class Session:
 
     def _add(self, event: Event) -> None:
         self._spool.write(f"- {in_words(event)}\n")
+        if event.join is not None:
+            self.joining.add(event.join.node)
         self._used_variables |= used_variables((), [event])
         self.runner.simulation.inject(self._number, event)
         self._number += 1
@@ -357,11 +359,21 @@ class Session:
 
     # ── results ──────────────────────────────────────────────────────────────────────────────
 
+    @property
+    def base_scenario(self) -> Scenario:
+        """The served scenario, without the settings of nodes that no event has added so far."""
+        scenario = self.runner.scenario
+        known = self.joining | self.world.hosts.keys()
+        nodes = {name: node for name, node in scenario.cluster.nodes.items() if name in known}
+        cluster = scenario.cluster.model_copy(update={"nodes": nodes})
+        return scenario.model_copy(update={"cluster": cluster})
+
     def recorded_scenario(self) -> Scenario:
-        """Return the session so far, with the variables that later events may need."""
+        """Return the session so far, with the variables and nodes that later events may need."""
         recorded, variables = load_locked(self._write({})), self.runner.scenario.all_variables
         unused = variables.keys() - recorded.env.keys()
-        return without_variables(recorded.model_copy(update={"env": variables}), unused)
+        kept = {"env": variables, "cluster": self.runner.scenario.cluster}
+        return without_variables(recorded.model_copy(update=kept), unused)
 
     def recording(self) -> str:
         """Return the session so far as a scenario file.
@@ -377,7 +389,7 @@ class Session:
         )
 
     def _write(self, replacements: Mapping[int, Event]) -> str:
-        scenario = self.runner.scenario.model_copy(update={"events": (), "until": None})
+        scenario = self.base_scenario.model_copy(update={"events": (), "until": None})
         unused = scenario.origin.unused_variables.keys() - self._used_variables
         scenario = without_variables(scenario, unused)
         head = written(scenario, "A session of `simswarm serve`. `simswarm run` repeats it.")

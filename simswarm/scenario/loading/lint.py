@@ -1,6 +1,6 @@
 """Finds what is right by the rules but probably a mistake: warnings W201 to W225.
 
-Unknown names of nodes, services and zones (W204) are no errors, because a scenario may want to show
+Unknown names of services and zones (W204) are no errors, because a scenario may want to show
 docker's answer to such a name.
 
 Not here: errors (`references.py`), what can't be run yet (`supported.py`).
@@ -9,26 +9,22 @@ Not here: errors (`references.py`), what can't be run yet (`supported.py`).
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import Any
-
-from pydantic import BaseModel
 
 from simswarm.docker.client.commands.node import NodeUpdateCommand
 from simswarm.docker.client.commands.secrets import STDIN, CreateSecretOrConfigCommand
-from simswarm.docker.client.commands.service import CreateCommand, ScaleCommand, UpdateCommand
-from simswarm.docker.client.objects import RemoveCommand
+from simswarm.docker.client.commands.service import CreateCommand, UpdateCommand
 from simswarm.problems import Problem, did_you_mean
-from simswarm.scenario.grammar import targets
 from simswarm.scenario.loading.applications import application_lints
 from simswarm.scenario.loading.containers import container_lints, refused_settings
-from simswarm.scenario.loading.externals import Named, existing_things, needed
+from simswarm.scenario.loading.externals import existing_things, needed
 from simswarm.scenario.loading.missing import (
     JOB_TIME,
     job_settings,
     known_constraints,
     lacks_log_driver,
 )
-from simswarm.scenario.loading.networks import network_lints, unknown_service
+from simswarm.scenario.loading.names import find_used_names
+from simswarm.scenario.loading.networks import network_lints
 from simswarm.scenario.loading.node_traits import choose_traits, may_mean, nodes_of, with_traits
 from simswarm.scenario.loading.placement import (
     placement_lints,
@@ -42,7 +38,6 @@ from simswarm.scenario.loading.write import flow
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.images import plain_name
 from simswarm.scenario.model.stack import Stack
-from simswarm.scenario.model.traffic import OUTSIDE
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.base.values import replace
@@ -136,64 +131,24 @@ def _cluster_and_times(reading: Reading) -> Iterator[Problem]:
 
 def _unknown_names(reading: Reading) -> Iterator[Problem]:
     scenario, names = reading.scenario, names_of(reading.scenario)
-    known = {"node": names.nodes, "service": names.services, "zone": names.zones}
-    known["node or service"] = (*names.services, *names.nodes)
-    used: list[tuple[Path, Iterable[Named]]] = [
-        (("cluster", "nodes"), [("node", name) for name in scenario.cluster.nodes]),
-        *((("traffic", index, "to"), [("service", name)])
-          for index, one in enumerate(scenario.traffic)
-          if (name := unknown_service(scenario, one))),
-        *((("traffic", index, "from"), [("node or service", one.source)])
-          for index, one in enumerate(scenario.traffic) if one.source != OUTSIDE),
-        *((("traffic", index, "entry"), _names_in(one.entry or ()))
-          for index, one in enumerate(scenario.traffic)),
-        *((("events", index, event.verb), _names_in(event.action))
-          for index, event in enumerate(scenario.events)),
-        *((("expect", index, one.kind), _names_in(getattr(one, one.kind)))
-          for index, one in enumerate(scenario.expect)),
-    ]  # fmt: skip
-    network = scenario.cluster.physical_network
-    known["node"] += (*network.racks, *network.switches)
-    for path, found in used:
-        for kind, name in dict.fromkeys(found):
-            if kind == "node" and name in network.switches and path[-1] not in ON_SWITCHES:
-                hint, place = (
-                    f"a switch takes {', '.join(ON_SWITCHES)}",
-                    reading.place_of(name, path),
-                )
-                yield reading.document.problem(
-                    "W204", f"the switch '{name}' is no node", place, hint
-                )
-            elif name not in known[kind] and not ("service" in kind and reading.is_incomplete):
-                hint = did_you_mean(name, known[kind]) or names.hint_for(kind.split()[-1])
-                place = reading.place_of(name, path)
-                yield reading.document.problem("W204", f"there is no {kind} '{name}'", place, hint)
-
-
-def _names_in(part: Any) -> Iterator[Named]:
-    """Yield the names that a part of a scenario uses."""
-    match part:
-        case targets.Named(name):
-            yield "node", name
-        case targets.Running(name) | actions.Container(service=name):
-            yield "service", name
-        case targets.Labelled("zone", zone, _):
-            yield "zone", zone
-        case targets.Random(_, of):
-            yield from _names_in(of)
-        case actions.Scale():
-            yield from (("service", name) for name in part.services)
-        case actions.Docker():
-            yield from _names_in_command(part)
-        case tuple():
-            for one in part:
-                yield from _names_in(one)
-        case BaseModel():
-            for field, value in part:
-                if field == "service" and value is not None:
-                    yield from (("service", name) for name in _listed(value))
-                else:
-                    yield from _names_in(value)
+    switches = scenario.cluster.physical_network.switches
+    known = {
+        "node argument": (*names.nodes, *scenario.cluster.nodes_by_hostname),
+        "zone": names.zones,
+    }
+    if not reading.is_incomplete:
+        known["service"] = names.services
+    for kind, name, path in find_used_names(scenario):
+        if kind == "target" and name in switches and path[-1] not in ON_SWITCHES:
+            message = f"the switch '{name}' is no node"
+            hint = f"a switch takes {', '.join(ON_SWITCHES)}"
+        elif kind in known and name not in known[kind]:
+            noun = kind.removesuffix(" argument")
+            message = f"there is no {noun} '{name}'"
+            hint = did_you_mean(name, known[kind]) or names.hint_for(noun)
+        else:
+            continue
+        yield reading.document.problem("W204", message, reading.place_of(name, path), hint)
 
 
 def _unused_images(reading: Reading) -> Iterator[Problem]:
@@ -241,27 +196,6 @@ def unused_images(scenario: Scenario) -> Iterator[tuple[str, Path, str]]:
         if not (is_named if "@" in name else plain_name(name) in known):
             hint = did_you_mean(name, used) or "write the image as the service does, with its tag"
             yield name, path, hint
-
-
-def _listed(value: str | tuple[str, ...]) -> tuple[str, ...]:
-    return (value,) if isinstance(value, str) else value
-
-
-def _names_in_command(action: actions.Docker) -> Iterator[Named]:
-    line = action.parsed
-    if line is None:
-        return
-    if line.host is not None:
-        yield "node", line.host
-    match line.command:
-        case ScaleCommand(services):
-            yield from (("service", name) for name, _ in services)
-        case UpdateCommand(service=name):
-            yield "service", name
-        case RemoveCommand("service", services):
-            yield from (("service", name) for name in services)
-        case NodeUpdateCommand(node=name):
-            yield "node", name
 
 
 # ── services ─────────────────────────────────────────────────────────────────────────────────

@@ -34,8 +34,9 @@ from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.assume import with_assumed, without_assumed
 from simswarm.scenario.loading.containers import container_lints
 from simswarm.scenario.loading.lint import NO_EFFECT, external_lints, lint, service_lints
+from simswarm.scenario.loading.names import resolve_hostnames
 from simswarm.scenario.loading.reading import Reading
-from simswarm.scenario.loading.references import reference_problems
+from simswarm.scenario.loading.references import find_unknown_nodes, reference_problems
 from simswarm.scenario.loading.stack_files import Source, read_stack, uses_of_variables
 from simswarm.scenario.loading.stacks import StackReader
 from simswarm.scenario.loading.supported import unsupported
@@ -108,6 +109,17 @@ def load_scenario(
         ScenarioErrors: with every error there is, and the warnings beside them.
     """
     return require_valid(*read(source, set or {}), runnable=runnable).scenario
+
+
+def load_interactive(source: str | FilePath, settings: Settings) -> Scenario:
+    """Read a scenario that gets more events while it runs. Its `cluster.nodes` may describe nodes
+    such as `w4`, which those events can add.
+
+    Raises:
+        ScenarioErrors: it is wrong, or can't be run yet.
+    """
+    loader = _Loader(_document(source), NamedFiles.of(source), is_interactive=True)
+    return require_valid(*loader.run(settings)).scenario
 
 
 def load_changed(text: str, settings: Settings, folder: FilePath) -> Scenario:
@@ -267,7 +279,9 @@ class _Loader:
         keep_secrets: bool = False,
         for_plan: bool = False,
         as_written: bool = False,
+        is_interactive: bool = False,
     ) -> None:
+        self._is_interactive = is_interactive
         self._document, self._named, self._keep_secrets = document, named, keep_secrets
         self._for_plan, self._as_written = for_plan, as_written
         self._problems: list[Problem] = []
@@ -300,10 +314,12 @@ class _Loader:
         if reading is None:
             return None, self._problems
         self._problems += reference_problems(reading)
+        described = reading.scenario.cluster.nodes if self._is_interactive else ()
+        self._problems += find_unknown_nodes(reading, set(filter(_NODE.fullmatch, described)))
         if reading.is_partial:
             return None, self._problems
         self._problems += self._grid_problems(reading)
-        scenario = self._finished(reading.scenario, settings, assumes=assumes)
+        scenario = self._finished(resolve_hostnames(reading.scenario), settings, assumes=assumes)
         is_valid = not any(problem.is_error for problem in self._problems)
         if assumes and is_valid and not is_locked and not self._as_written:
             scenario = with_assumed(scenario)
@@ -462,6 +478,13 @@ class _Loader:
         try:
             varied = Scenario.model_validate(prepared)
             self._used_by_grid |= used_variables(varied.stack, varied.events)
+            # Another path of the grid may add the node; the sweep checks each combination.
+            others = varied.sweep.grid.keys() - {path} if varied.sweep else set()
+            if not any(other.startswith(("cluster", "events")) for other in others):
+                reported = {problem.message for problem in self._problems}
+                reading = Reading(varied, self._document, data, tuple(stacks.read))
+                unknown = find_unknown_nodes(reading)
+                wrong += [problem for problem in unknown if problem.message not in reported]
         except ValidationError as error:
             wrong += Translator(self._document, (), Scenario, prepared).problems(error)
         if not wrong:

@@ -2,15 +2,16 @@
 
 Ids are unique and exist; `after` forms no cycle; windows begin before they end; conditions name
 existing variables and compare matching types; docker accepts the command lines; a sweep's measures
-exist.
+exist; so does every node that is named, at the start or after a `join`.
 
-Not here: names of nodes, services and zones outside conditions (`lint.py`, W204): a command for
+Not here: names of services and zones outside conditions (`lint.py`, W204): a command for
 something that doesn't exist is a mistake that a scenario may want to show.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from pydantic_core import PydanticCustomError
@@ -34,9 +35,11 @@ from simswarm.scenario.grammar.moments import (
     Throughout,
     Window,
 )
+from simswarm.scenario.grammar.targets import WORDS
 from simswarm.scenario.inference import flow_targets, infer
 from simswarm.scenario.loading.applications import application_errors
 from simswarm.scenario.loading.copy import copy_errors
+from simswarm.scenario.loading.names import NameKind, find_used_names
 from simswarm.scenario.loading.networks import topology_errors
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.model import Scenario, actions
@@ -155,6 +158,47 @@ def reference_problems(reading: Reading) -> list[Problem]:
     nodes = names_of(reading.scenario).nodes
     found = checker.problems + topology_errors(reading, nodes) + application_errors(reading)
     return [*found, *copy_errors(reading)]
+
+
+def find_unknown_nodes(reading: Reading, may_join: Collection[str] = ()) -> Iterator[Problem]:
+    """Yield an error for each name, outside conditions, of a node that can never exist.
+
+    `may_join`: nodes that may have settings although no event of the scenario adds them.
+    """
+    scenario = reading.scenario
+    if reading.is_incomplete or scenario.hunt is not None:
+        return  # a hunt of managers alone has spare members, and checks its names itself
+    names, network = names_of(scenario), scenario.cluster.physical_network
+    hostnames = scenario.cluster.nodes_by_hostname
+    known: dict[NameKind, Sequence[str]] = {
+        "target": (*names.nodes, *hostnames, *network.racks, *network.switches, *WORDS),
+        "host": (*names.nodes, *hostnames),
+        "node": names.nodes,
+    }
+    if not any(event.call for event in scenario.events):  # recorded calls can create any service
+        known["node or service"] = (*names.nodes, *names.services)
+    for kind, name, path in find_used_names(scenario):
+        if kind not in known or name in known[kind]:
+            continue
+        if path == ("cluster", "nodes") and name in may_join:
+            continue
+        ids = [event.id for event in scenario.events if event.id and path[-1] == "heal"]
+        hint = _suggest_node(name, (*known[kind], *ids), hostnames) or names.hint_for("node")
+        message = f"there is no {kind if kind == 'node or service' else 'node'} '{name}'"
+        yield reading.document.problem("E132", message, reading.place_of(name, path), hint)
+
+
+def _suggest_node(name: str, known: Sequence[str], hostnames: Mapping[str, str]) -> str:
+    """Return a hint with the name that was probably meant, or an empty string."""
+    if name in hostnames:
+        return f"that is a host name: did you mean '{hostnames[name]}'?"
+    # By spelling alone, `manager2` is closer to `managers` than to `m2`.
+    if numbered := re.fullmatch(r"([mw])[a-z]*[-_]?0?([0-9]+)", name.lower()):
+        short = numbered[1] + numbered[2]
+        if short in known:
+            return f"did you mean '{short}'?"
+        known = [word for word in known if word not in WORDS]
+    return did_you_mean(name, known)
 
 
 class _Checker:
@@ -375,6 +419,9 @@ class _Checker:
             hint = f"a name with dashes is written {variable.parts[0]}['{whole}']"
         elif kind == "task":
             hint = "write tasks['SERVICE.SLOT'], or tasks['SERVICE.NODE'] for a global service"
+        elif kind == "node":
+            hostnames = self._reading.scenario.cluster.nodes_by_hostname
+            hint = _suggest_node(name, known, hostnames) or self._names.hint_for(kind)
         elif kind == "flow":
             hint = _flow_hint(name, known)
         elif kind == "event":

@@ -389,6 +389,11 @@ class Cluster(FrozenModel):
         return tuple(f"w{number}" for number in range(1, self.workers + 1))
 
     @property
+    def nodes_by_hostname(self) -> dict[str, str]:
+        """The names of the nodes that have a `hostname`, by that host name."""
+        return {node.hostname: name for name, node in self.nodes.items() if node.hostname}
+
+    @property
     def machines(self) -> tuple[Machine, ...]:
         """All nodes, managers first, each with its zone and its settings."""
         managers = [(name, NodeRole.MANAGER) for name in self.manager_names]

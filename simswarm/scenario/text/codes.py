@@ -49,6 +49,7 @@ EXPLANATIONS: dict[str, str] = {
     "random(N, TARGET); a container is SERVICE.SLOT.",
     "E131": "The topology is wrong. Names are unique, every node is in one rack or linked to "
     "a switch, and links connect all nodes.",
+    "E132": "No node has this name, at the start or after a `join`. Names are like m1 and w2.",
     "E140": "The condition is not a CEL expression: services.web.running >= 3 && time > 30.",
     "E141": "The condition names something that can never exist in this scenario. A name with "
     "dashes is written services['my-web'].",
@@ -76,7 +77,7 @@ EXPLANATIONS: dict[str, str] = {
     "W202": "An even number of managers tolerates no more failures than one fewer, and splits "
     "into halves of which neither has a quorum.",
     "W203": "The event is due after the end of the run.",
-    "W204": "No node, service or zone of this name exists in the scenario, at its start or later.",
+    "W204": "No service or zone has this name, or no node the one in a command's arguments.",
     "W205": "No node satisfies the constraint, or has the log driver: the service's tasks stay "
     "pending. Labels of nodes are written node.labels.KEY.",
     "W206": "All nodes together may run fewer tasks than the service wants, or are too small for "

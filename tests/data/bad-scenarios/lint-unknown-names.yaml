@@ -1,12 +1,12 @@
 # expect: W218 14:23 spread the managers over three zones
-# expect: W204 14:46 nodes: m1, m2, m3, w1, w2
+# expect: E132 14:46 nodes: m1, m2, m3, w1, w2
 # expect: W204 16:22 did you mean 'web'?
-# expect: W204 17:26 nodes: m1, m2, m3, w1, w2
+# expect: E132 17:26 nodes: m1, m2, m3, w1, w2
 # expect: W204 18:26 zones: a, b
-# expect: W204 19:29 nodes: m1, m2, m3, w1, w2
+# expect: E132 19:29 nodes: m1, m2, m3, w1, w2
 # expect: W204 19:46 did you mean 'web'?
-# expect: W204 20:31 nodes: m1, m2, m3, w1, w2
-# expect: W204 21:30 nodes: m1, m2, m3, w1, w2
+# expect: E132 20:31 nodes: m1, m2, m3, w1, w2
+# expect: E132 21:30 nodes: m1, m2, m3, w1, w2
 # expect: W204 22:40 services: web, my-web
 # expect: W204 24:24 services: web, my-web
 simswarm: 1

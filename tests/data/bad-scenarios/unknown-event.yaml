@@ -1,5 +1,5 @@
 # expect: E120 8:13 did you mean 'crash'?
-# expect: W204 9:20 nodes: m1, m2, m3, w1, w2, w3
+# expect: E132 9:20 nodes: m1, m2, m3, w1, w2, w3
 # expect: E120 11:24 events are named by their id
 # expect: E120 12:63 events are named by their id
 simswarm: 1

@@ -35,6 +35,7 @@ def scenario_of(
     every: str = "1s..8s",
     events: str = "",
 ) -> Scenario:
+    events = events if workers else events.replace(", w1", "")
     nemesis = f"{{between: 20s..120s, every: {every}, pick: [{', '.join(pick)}], for: 500ms..20s"
     return load_scenario(
         f"simswarm: 1\nname: x\n{STACK}\nevents: [{events}]\n"

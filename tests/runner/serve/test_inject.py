@@ -46,9 +46,9 @@ def test_an_event_that_names_a_file_is_refused_and_not_recorded(server, event):
         ({"leave": "m1"}, 409, "manager"),
         ({"restart": "w1"}, 409, "w1 is up"),
         ({"container": {"target": "nosuch.1", "exit": 1}}, 409, "no container"),
-        ({"crash": "w9"}, 400, "no node w9"),
-        ({"crash": ["w1", "w9"]}, 400, "no node w9"),
-        ({"partition": [["m1"], ["w9"]], "at": "1h"}, 400, "no node w9"),
+        ({"crash": "w9"}, 400, "no node 'w9'"),
+        ({"crash": ["w1", "w9"]}, 400, "no node 'w9'"),
+        ({"partition": [["m1"], ["w9"]], "at": "1h"}, 400, "no node 'w9'"),
     ],
 )
 def test_an_event_that_fails_is_an_error(server, event, status, text):

@@ -19,7 +19,6 @@ from simswarm.runner.serve.session import MAX, Session, parse_speed
 from simswarm.runner.serve.streams import POLL_SECONDS, Chunks, Stream
 from simswarm.runner.serve.timestamps import Timestamps
 from simswarm.runner.simulation import asks_about_gossip
-from simswarm.runner.state.targets import named_nodes
 from simswarm.scenario.loading.load import load_data
 from simswarm.scenario.model import Event, actions
 from simswarm.swarm.base.time import HOUR, MINUTE, SECOND, Duration, format_duration, parse_duration
@@ -126,14 +125,15 @@ def _event(session: Session, given: Json) -> Event:
     # A recording has a waiting event only if it has fired, so nothing may heal it before.
     ids = session.event_ids + ([] if "heal" in given else waiting)
     earlier: list[Json] = [{"id": id, "note": "earlier"} for id in ids]
-    scenario = session.runner.scenario
+    scenario = session.base_scenario
     if "when" in given:
         services = session.runner.simulation.view.committed.services.values()
         names = (facts.service.spec.name for facts in services)
         earlier += [{"docker": f"service create --name {name} app"} for name in names]
-        earlier += [
-            {"join": name} for name in list(session.world.hosts)[len(scenario.cluster.machines) :]
-        ]
+    joining = set(session.joining)
+    if given.keys() & {"after", "when"}:  # likewise, a waiting `join` may never be recorded
+        joining.update(event.join.node for event, _ in session.waiting if event.join is not None)
+    earlier += [{"join": name} for name in sorted(joining)]
     data = scenario.model_dump(include={"simswarm", "name", "cluster"}, exclude_none=True)
     data["env"] = dict(scenario.all_variables)
     trigger = {} if given.keys() & {"after", "every", "when"} else {"at": "0s"}
@@ -161,14 +161,6 @@ def _needs_file(event: Event) -> bool:
         case actions.Docker(parsed=(_, CreateCommand(env_files=files)), payload=None):
             return bool(files)
     return False
-
-
-def _check_nodes(session: Session, event: Event) -> None:
-    """Refuse an event that names a node that doesn't exist, and that no event lets join."""
-    view = session.runner.simulation.view
-    for name in named_nodes(event):
-        if not (name in view.nodes or name in session.joining or view.topology.forwards(name)):
-            raise ApiError(400, f"there is no node {name}")
 
 
 def _unused_images(session: Session, event: Event) -> list[str]:
@@ -203,9 +195,6 @@ async def _inject(request: ApiRequest) -> Json:
     if end is not None and end < session.now:
         times = f"{end / SECOND:.3f}s is in the past: the time is {session.now / SECOND:.3f}s"
         raise ApiError(400, f"the event can't fire, because {times}")
-    _check_nodes(session, event)
-    if event.join is not None:
-        session.joining.add(event.join.node)
     executor, first = session.runner.simulation.actions, session.event_count
     executor.warnings.clear()
     if event.after is None and event.when is None:
