@@ -206,6 +206,10 @@ class Timeline:
         self._required = max(ends)
         return self._required
 
+    def is_repeated(self, number: int) -> bool:
+        """Return True if the event of this number has `every`."""
+        return number in self._plan and self._plan[number].event.every is not None
+
     def unfired(self) -> list[FailedEvent]:
         """Return the events that have not fired, in file order, each with the reason."""
         return [

@@ -18,18 +18,26 @@ import socket
 import tempfile
 import threading
 import traceback
-from collections.abc import Mapping
-from concurrent.futures import Future
-from contextlib import ExitStack, closing
+from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import Future, wait
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
-from typing import Any, Self
+from typing import Any, Self, TypeVar
 
 from simswarm.experiments.testing.arguments import as_overrides
 from simswarm.problems import errors_at
+from simswarm.runner.premises import MAY_FAIL_HINT
+from simswarm.runner.results.run import Run
+from simswarm.runner.runner import play
 from simswarm.runner.serve.api_faults import Kind, ToolRequest
 from simswarm.runner.serve.server import Addresses, Server, node_socket, steering_socket
 from simswarm.runner.serve.session import Session, load_served, parse_speed
+from simswarm.runner.serve.streams import POLL_SECONDS
+from simswarm.scenario.loading.write import in_words
+from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import ScenarioError, SimswarmError
+
+ResultT = TypeVar("ResultT")
 
 LONGEST_FOLDER = 50
 """Bytes of the folder for temporary files. A socket's whole path may have only 103 on macOS."""
@@ -53,7 +61,8 @@ class DockerSwarm:
 
         Args:
             scenario: A scenario file or the name of a shipped one; else 3 managers and 3 workers.
-                Its stacks are deployed and its events fire. Its expectations aren't judged.
+                Its stacks are deployed, its events must take effect, and its expectations must
+                pass by the end of the test.
             speed: As for `set_speed`.
             settings: What `simswarm.Cluster` takes: `workers`, `engine`, `seed`, `stack`, …
 
@@ -71,7 +80,10 @@ class DockerSwarm:
         self.requests: list[ToolRequest] = []
         """All requests to the Engine API so far, without steering. The test may clear the list."""
         self._bugs: list[str] = []
-        self._failures_seen = 0
+        self._reported_events: set[int] = set()
+        """The numbers of the events whose failure the test has seen as an exception."""
+        self._replay: tuple[Scenario, Run] | None = None
+        self._final_problems: list[str] | None = None
         with ExitStack() as cleanup:
             self._session = cleanup.enter_context(closing(Session(loaded, factor)))
             is_short = len(os.fsencode(tempfile.gettempdir())) <= LONGEST_FOLDER
@@ -120,7 +132,8 @@ class DockerSwarm:
         if not self._server.has_ended:
             self._loop.call_soon_threadsafe(self._server.stop)
         self._thread.join()
-        self._cleanup.close()
+        with self._cleanup:
+            self._final_problems = self.problems()
 
     # ── addresses ────────────────────────────────────────────────────────────────────────────
 
@@ -158,10 +171,12 @@ class DockerSwarm:
     def inject(self, event: Mapping[str, Any]) -> list[str]:
         """Fire an event of a scenario, such as `{"crash": "w1"}`, and return its warnings."""
         self._raise_new_failures()
+        first = self._session.event_count
         try:
             return list(self._steer("POST", "inject", event)["warnings"])
-        finally:
-            self._failures_seen = len(self._failures())
+        except SteeringFailed:
+            self._reported_events.update(range(first, self._session.event_count))
+            raise
 
     def set_speed(self, speed: float | str) -> None:
         """Let the clock run: simulated seconds per second, or `"max"`. 0 stops it again."""
@@ -204,41 +219,103 @@ class DockerSwarm:
             raise SteeringFailed(f"{path}: {answer['message']}")
         return answer
 
-    def _failures(self) -> list[str]:
-        return list(self._session.runner.simulation.actions.failures.values())
+    def _read(self, read: Callable[[], ResultT]) -> ResultT:
+        """Call a function between two steps of the simulation, which has a thread of its own."""
+        result = Future[ResultT]()
+
+        def call() -> None:
+            try:
+                result.set_result(read())
+            except Exception as error:
+                result.set_exception(error)
+
+        with suppress(RuntimeError):  # the loop is closed
+            self._loop.call_soon_threadsafe(call)
+        while self._thread.is_alive() and not result.done():
+            wait([result], timeout=POLL_SECONDS)
+        return result.result() if result.done() else read()
+
+    def _find_new_failures(self) -> dict[int, str]:
+        """Return by number the unreported events that have failed, whatever happens later."""
+        runner = self._session.runner
+        scenario, simulation = runner.scenario, runner.simulation
+        # An expectation may yet read a command's error, and a later firing may succeed.
+        may_be_intended = bool(scenario.expect or scenario.nemesis)
+        skipped = self._reported_events | {
+            failure.number
+            for failure in simulation.find_failed_events()
+            if failure.cause == "command" and may_be_intended
+        }
+        failures = simulation.actions.failures
+        return {
+            number: reason
+            for number, reason in failures.items()
+            if number not in skipped and not simulation.timeline.is_repeated(number)
+        }
 
     def _raise_new_failures(self) -> None:
         __tracebackhide__ = True
-        new = self._failures()[self._failures_seen :]
-        self._failures_seen += len(new)
-        if new:
-            raise SteeringFailed(f"a planned event has failed: {'; '.join(new)}")
+        if new := self._read(self._find_new_failures):
+            self._reported_events.update(new)
+            raise SteeringFailed(f"a planned event has failed: {'; '.join(new.values())}")
 
     # ── results ──────────────────────────────────────────────────────────────────────────────
 
     def problems(self) -> list[str]:
-        """Return the reasons why a test of this swarm must fail, whatever it asserts.
+        """Return the reasons why a test of this swarm must fail if it ends now.
 
-        These are exceptions in the server, violated invariants, planned events that have failed,
-        stacks that the swarm has refused, and faults of the API that no request has met.
+        These are exceptions in the server, violated invariants, expectations that don't pass,
+        events without `may_fail` that have failed or not fired, stacks that the swarm has refused,
+        and faults of the API that no request has met.
         """
+        if self._final_problems is not None:
+            return list(self._final_problems)
+        return self._read(self._find_problems)
+
+    def _find_problems(self) -> list[str]:
         found = list(self._bugs)
         found += [
             f"the swarm violated an invariant: {invariant.name}: {violation}"
             for invariant in self._session.runner.invariants
             for violation in invariant.violations
         ]
-        found += [
-            f"a planned event has failed: {one}" for one in self._failures()[self._failures_seen :]
-        ]
+        if not self._bugs:
+            found += self._check_scenario()
         found += self._session.runner.refused_stacks()
-        faults = (one.fault for one in self._server.engines.faults.active if not one.hits)
+        self._server.count_refusals()
+        faults = (active.fault for active in self._server.engines.faults.active if active.is_unmet)
         return found + [
             f"no request has met the fault '{fault.kind}' for {fault.method} {fault.path}; "
             "call clear_faults() if none should"
             for fault in faults
-            if fault.kind != "refuse"
         ]
+
+    def _check_scenario(self) -> Iterator[str]:
+        """Yield the expectations that don't pass, and the events that haven't taken effect."""
+        runner = self._session.runner
+        unmet = runner.find_unmet_premises()
+        if runner.scenario.expect:
+            run = self._replay_session()
+            unmet = run.unmet_premises
+            for result in run.expectations:
+                if result.verdict != "pass":
+                    verdict = "failed" if result.verdict == "fail" else "is undecided"
+                    yield f"the expectation '{result.name}' {verdict}: {result.message}"
+        failures = self._find_new_failures()
+        yield from (f"a planned event has failed: {reason}" for reason in failures.values())
+        for premise in unmet:
+            if premise.event not in failures and premise.event not in self._reported_events:
+                yield f"{premise.name}: {premise.advice}"
+        for event, _ in self._session.waiting:
+            if not event.may_fail:
+                yield f"the injected event {in_words(event)} never fired ({MAY_FAIL_HINT})"
+
+    def _replay_session(self) -> Run:
+        """Run the session so far again. Evaluating its own expectations would end the session."""
+        scenario = self._session.recorded_scenario()
+        if self._replay is None or self._replay[0] != scenario:
+            self._replay = scenario, play(scenario, digest=False, shares_objects=False)
+        return self._replay[1]
 
 
 def _duration(value: str | float) -> str:

@@ -119,6 +119,13 @@ class ActiveFault:
     added_at: float = field(default_factory=time.monotonic)
     skipped: int = 0
     hits: int = 0
+    has_unseen_hits: bool = False
+    """True if clients may have been refused at a socket that can't count them."""
+
+    @property
+    def is_unmet(self) -> bool:
+        """True if it is certain that no client has met the fault."""
+        return not self.hits and not self.has_unseen_hits
 
     def takes(self, request: ToolRequest) -> bool:
         """Count a request; return True if it meets the fault."""
@@ -165,14 +172,15 @@ class ApiFaults:
         candidates = (one for one in self.active if one.fault.kind in kinds)
         return next((one for one in candidates if one.takes(request)), None)
 
-    def is_refusing(self, node: str) -> bool:
-        """True if a fault keeps clients from connecting to a node."""
-        return any(
-            one.fault.kind == "refuse"
-            and one.fault.node in ("*", node)
-            and time.monotonic() < one.added_at + one.fault.seconds
-            for one in self.active
-        )
+    def find_refusals(self, node: str) -> list[ActiveFault]:
+        """Return the faults that keep clients from connecting to a node."""
+        return [
+            active
+            for active in self.active
+            if active.fault.kind == "refuse"
+            and active.fault.node in ("*", node)
+            and time.monotonic() < active.added_at + active.fault.seconds
+        ]
 
     def cut_requests(self, node: str) -> None:
         """Cut the open requests to a node."""

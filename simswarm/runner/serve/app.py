@@ -20,7 +20,7 @@ from simswarm.docker.api.errors import ApiError, api_error, not_simulated
 from simswarm.docker.api.versions import answer_in_version, api_of, error_in_version, negotiate
 from simswarm.docker.errors import Refusal, rpc_error
 from simswarm.problems import ScenarioErrors
-from simswarm.runner.serve.api_faults import ToolRequest
+from simswarm.runner.serve.api_faults import ActiveFault, ToolRequest
 from simswarm.runner.serve.daemons import Engines
 from simswarm.runner.serve.endpoints import (
     cluster_volumes,
@@ -92,8 +92,13 @@ class Target(NamedTuple):
         """True if clients can't connect. The main socket stays open while all managers are down."""
         if self.node and self.engines.hosts[self.node].node is None:
             return True
+        return bool(self.refusals)
+
+    @property
+    def refusals(self) -> list[ActiveFault]:
+        """The faults of the API that keep clients from connecting."""
         node = self.node or self.engines.default_node()
-        return not self.is_for_steering and self.engines.faults.is_refusing(node)
+        return [] if self.is_for_steering else self.engines.faults.find_refusals(node)
 
 
 class EngineApp:

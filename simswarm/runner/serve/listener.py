@@ -80,10 +80,17 @@ class Listener:
         )
         return cls(server, state)
 
-    def close(self, spares: Callable[[str], bool] | None = None) -> None:
-        """Refuse new connections and cut the others, unless `spares` accepts their open path."""
+    def close(self, spares: Callable[[str], bool] | None = None) -> int:
+        """Refuse new connections and cut the others, unless `spares` accepts their open path.
+
+        Returns:
+            The number of open requests that were cut.
+        """
         self._server.close()
+        requests = 0
         for connection in list(self._state.connections):
             assert isinstance(connection, _Connection)
             if spares is None or not spares(connection.open_path):
+                requests += bool(connection.open_path)
                 connection.cut()
+        return requests

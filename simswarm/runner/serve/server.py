@@ -10,7 +10,7 @@ import resource
 import signal
 import socket
 import ssl
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack, suppress
 from copy import deepcopy
 from dataclasses import dataclass
@@ -21,9 +21,11 @@ from urllib.parse import quote
 from starlette.responses import Response
 
 from simswarm.docker.api.errors import ApiError
+from simswarm.runner.serve.api_faults import ActiveFault
 from simswarm.runner.serve.app import EngineApp, Target, is_loopback, is_steering
 from simswarm.runner.serve.daemons import Engines
 from simswarm.runner.serve.listener import BACKLOG, IDLE_SECONDS, Listener, http_config
+from simswarm.runner.serve.refusals import RefusingSocket
 from simswarm.runner.serve.request import ApiRequest, json_response
 from simswarm.runner.serve.session import Session
 from simswarm.swarm.base.errors import FailedPrecondition
@@ -93,6 +95,7 @@ class Server:
         self._app = EngineApp(self._targets, {"POST /simswarm/fork": self._fork}, self._update)
         self._config = http_config(self._app)
         self._listeners: dict[str, Listener] = {}
+        self._refusing: dict[str, RefusingSocket] = {}
         self._updating = asyncio.Lock()
         self._clocks: list[asyncio.Task[None]] = []
         self._cleanup = ExitStack()
@@ -141,6 +144,7 @@ class Server:
                         task.result()
             finally:
                 self.has_ended = True
+                self.count_refusals()
                 for listener in self._listeners.values():
                     listener.close()
                 for clock in self._clocks:
@@ -171,18 +175,38 @@ class Server:
         """Close the sockets that refuse connections, and open all others."""
         async with self._updating:
             self._add_nodes()
+            self.count_refusals()
             for address, target in list(self._targets.items()):
                 if not (self.has_ended or target.is_refusing or address in self._listeners):
                     await self._open(address)
                 elif address in self._listeners and target.is_refusing:
-                    self._listeners.pop(address).close(spares=is_steering)
+                    self._refuse(address, target.refusals)
+                if address in self._refusing:
+                    self._refusing[address].faults = target.refusals
+
+    def count_refusals(self) -> None:
+        """Update the hits of the `refuse` faults."""
+        for refusing in self._refusing.values():
+            refusing.count_hits()
+
+    def _refuse(self, address: str, faults: Sequence[ActiveFault]) -> None:
+        cut_requests = self._listeners.pop(address).close(spares=is_steering)
+        if faults and address != "tcp":
+            with suppress(OSError):  # the closed socket refuses clients all the same
+                self._refusing[address] = RefusingSocket(self._bind(Path(address)))
+        for fault in faults:
+            fault.hits += cut_requests
+            fault.has_unseen_hits |= address not in self._refusing
 
     async def _open(self, address: str) -> None:
+        if address in self._refusing:
+            self._refusing.pop(address).close()
         try:
             if address == "tcp":
                 await self._open_tcp()
             else:
                 listening = self._bind(Path(address))
+                listening.listen(BACKLOG)
                 self._listeners[address] = await Listener.start(listening, self._config)
         except OSError as error:
             if not self.has_served:
@@ -211,7 +235,7 @@ class Server:
         self._listeners["tcp"] = await Listener.start(listening, config)
 
     def _bind(self, path: Path) -> socket.socket:
-        """Open a Unix socket for its owner alone. Only a socket without a server is replaced."""
+        """Bind a Unix socket for its owner alone. Only a socket without a server is replaced."""
         make_folder(path.parent, private=True)
         listening = self._unix_connections.apply_to(socket.socket(socket.AF_UNIX))
         self._cleanup.enter_context(listening)
@@ -227,7 +251,6 @@ class Server:
         except OSError as error:
             raise OSError(error.errno, error.strerror or str(error), str(path)) from None
         self._cleanup.callback(remove_file, path)
-        listening.listen(BACKLOG)
         return listening
 
     async def _fork(self, request: ApiRequest) -> Response:

@@ -3,13 +3,16 @@
 import asyncio
 import os
 import re
+import socket
 import subprocess
 import sys
 import tempfile
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
+import simswarm
 from simswarm.testing import DockerSwarm, SteeringFailed
 
 PAGE = Path(__file__).parents[3] / "docs" / "how-to" / "test-your-tool.md"
@@ -68,7 +71,7 @@ def test_the_plugin_loads_no_server_and_names_the_missing_extra(tmp_path):
 
 
 def test_failed_steering_raises(docker_swarm):
-    for event, text in [({"crash": "w9"}, "no node w9"), ({"scale": {"nosuch": 3}}, "nosuch")]:
+    for event, text in [({"crash": "w9"}, "no node 'w9'"), ({"scale": {"nosuch": 3}}, "nosuch")]:
         with pytest.raises(SteeringFailed, match=text):
             docker_swarm.inject(event)
     docker_swarm.inject({"scale": {"later": 3}, "at": "5s"})
@@ -121,3 +124,60 @@ def test_a_stack_that_the_swarm_refuses_is_a_problem(tmp_path):
         DockerSwarm(tmp_path / "s.yaml") as on,
     ):
         on.advance("5s")
+
+
+@pytest.mark.parametrize(
+    ("part", "problem"),
+    [
+        ("expect: [at_end: nodes.w1.up]", "nodes.w1.up' failed"),
+        ("expect: [{eventually: time > 20, within: 1m}]", "is undecided"),
+        ("expect: [at_end: nodes.m1.up]", None),
+        ("events: [{id: late, at: 1h, crash: m1}]", "event 'late': never fired"),
+        ("events: [{at: 1h, crash: m1, may_fail: true}]", None),
+        ("events: [{at: 1s, remove: web, may_fail: true}]", None),
+        ("events: [{every: 1s, docker: network create -d overlay n}]", None),
+        ("events: [{every: 1s, remove: web}]", "'docker service rm web' failed"),
+    ],
+)
+def test_the_scenario_must_pass(part, problem, tmp_path):
+    file = tmp_path / "s.yaml"
+    file.write_text(f"simswarm: 1\ncluster: {{managers: 1, workers: 1}}\n{part}\n")
+    with closing(DockerSwarm(file)) as swarm:
+        swarm.inject({"crash": "w1"})
+        swarm.advance("3s")
+        found = swarm.problems()
+    assert swarm.problems() == found
+    assert [problem in text for text in found] == ([True] if problem else []), found
+
+
+def test_injected_events_must_fire_but_their_recording_passes():
+    with closing(DockerSwarm(managers=1, workers=1)) as swarm:
+        with pytest.raises(SteeringFailed, match="did you mean 'w1'"):
+            swarm.inject({"crash": "worker1"})
+        with pytest.raises(SteeringFailed):
+            swarm.inject({"remove": "web"})
+        swarm.inject({"at": "1h", "crash": "w1"})
+        swarm.inject({"when": "raft.members > 1", "crash": "w1"})
+        assert ["never fired" in text for text in swarm.problems()] == [True, True]
+        assert simswarm.run(swarm._session.recording()).verdict == "pass"
+
+
+@pytest.mark.skipif(
+    sys.platform != "linux" or bool(os.statvfs(tempfile.gettempdir()).f_flag & os.ST_NOATIME),
+    reason="refused connections leave no trace here",
+)
+def test_a_refusal_must_meet_a_client():
+    with DockerSwarm(managers=1, workers=0) as swarm, socket.socket(socket.AF_UNIX) as client:
+        swarm.fail("refuse")
+        (problem,) = swarm.problems()
+        assert "no request has met the fault 'refuse'" in problem
+        with pytest.raises(ConnectionRefusedError):
+            client.connect(swarm.docker_host.removeprefix("unix://"))
+        assert swarm.problems() == []
+
+
+def test_a_node_that_may_join_later_can_have_settings():
+    with DockerSwarm(managers=1, workers=0, nodes={"w1": {"cpus": 1}, "w2": {"cpus": 2}}) as swarm:
+        swarm.inject({"join": "w1"})
+        run = simswarm.run(swarm._session.recording())
+    assert (run.verdict, list(run.scenario.cluster.nodes)) == ("pass", ["w1"])
