@@ -19,7 +19,7 @@ from contextlib import contextmanager
 from typing import NamedTuple
 
 from simswarm.swarm.base.errors import ScenarioError
-from simswarm.swarm.base.printable import printable
+from simswarm.swarm.base.printable import printable, printable_inline
 
 ONCE = ("W209", "W211", "W212")
 """Warnings about something that many services of a stack may have in common."""
@@ -83,7 +83,7 @@ class Problem(NamedTuple):
             lines.append(f"      | {caret}" + (f"  {self.hint}" if self.hint else ""))
         elif self.hint:
             lines.append(f"      {self.hint}")
-        return "\n".join(lines)
+        return "\n".join(map(printable_inline, lines))
 
 
 def _part(text: str, first: int) -> str:

@@ -250,7 +250,7 @@ def _show(report: Report, folder: Path | None, fail_on: Severity, seconds: float
         total = f"INCOMPLETE: interrupted, and no fix was tried · {total}"
     for line in text(report, folder, min(report_width() or WIDTH, WIDTH)):
         put_text(line, wrap=False)
-    put_text(f"\n{total}")
+    put_text("", total)
     say(f"took {seconds:.0f} s")
     if state.format in PIPELINE_FORMATS:
         put_outcomes(f"simswarm audit {report.name}", list(outcomes(report, fail_on)))

@@ -64,10 +64,12 @@ def calibrate(
     }
     put_result(answer, lambda: _show(found, [run.path for run in runs]))
     if path is not None:
-        put_detail(f"\nwrote {path}, with its stacks inside it and without the content of secrets")
+        put_detail(
+            "", f"wrote {path}, with its stacks inside it and without the content of secrets"
+        )
         put_detail(f"  next  simswarm validate {shlex.quote(str(path))}", wrap=False)
     elif found.changes:
-        put_detail("\n--out FILE writes a copy of the scenario with these settings")
+        put_detail("", "--out FILE writes a copy of the scenario with these settings")
     raise typer.Exit(OK if found.changes else UNDECIDED)
 
 

@@ -67,7 +67,7 @@ def _problems(file: str, settings: dict[str, Any]) -> list[Problem]:
 def _print(found: dict[str, list[Problem]]) -> None:
     for file, problems in found.items():
         for problem in problems:
-            put(problem.text())
+            put(*problem.text().splitlines())
         errors = sum(problem.is_error for problem in problems)
         warnings = len(problems) - errors
         if not problems:

@@ -57,7 +57,7 @@ def compare(
     answer = {"reference": str(reference), "compared": bundle, **comparison.to_json()}
     doubt = f"a real run wasn't observed to its end: {lost}" if lost else None
     if settings:
-        put_text(f"settings that differ\n{list_changes(settings)}")
+        put_text("settings that differ", *list_changes(settings).splitlines())
         answer["other_settings"] = settings
         if comparison.same:
             doubt = doubt or "the facts agree, but the scenarios differ"

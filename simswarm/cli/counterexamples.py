@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from simswarm.cli.progress import activity
 from simswarm.cli.state import put, put_detail
+from simswarm.swarm.base.printable import printable_inline
 from simswarm.swarm.base.words import plural
 from simswarm.userfiles import ByProduct, write_file
 
@@ -54,7 +55,7 @@ def header_comment(found: Counterexample, name: str) -> str:
             if not unnecessary
             else "Not necessary: " + "; ".join(unnecessary)
         )
-    return "".join(f"# {line}\n" for line in lines)
+    return "".join(f"# {printable_inline(line)}\n" for line in lines)
 
 
 def save_counterexample(found: Counterexample, path: Path) -> Path | None:
@@ -115,7 +116,7 @@ def print_story(found: Counterexample, path: Path | None) -> None:
     if page is not None:
         put(f"page   {page}")
     if path is None:
-        put(f"the counterexample wasn't saved; this is its scenario:\n{found.text.rstrip()}")
+        put("the counterexample wasn't saved; this is its scenario:", *found.text.splitlines())
     else:
         put(f"again  {show.run_command(path)}")
 

@@ -61,4 +61,4 @@ def _list(shipped: dict[str, Path]) -> None:
         ]
         groups.append("\n".join([folder, *rows]))
     titles = {name: scenario.title for name, scenario in scenarios.items()}
-    put_result(titles, lambda: put_text("\n\n".join(groups)))
+    put_result(titles, lambda: put_text(*"\n\n".join(groups).splitlines()))

@@ -18,7 +18,15 @@ from typing import TYPE_CHECKING, Any, NoReturn, ParamSpec
 
 import typer
 
-from simswarm.cli.state import PIPELINE_FORMATS, discard_output, put_json, put_outcomes, state, warn
+from simswarm.cli.state import (
+    PIPELINE_FORMATS,
+    discard_output,
+    put_json,
+    put_outcomes,
+    split_message,
+    state,
+    warn,
+)
 from simswarm.extras import needed_by
 from simswarm.swarm.base.errors import PrivateFileWarning, describe_os_error
 from simswarm.userfiles import NotSavedWarning, protecting_inputs
@@ -141,7 +149,8 @@ def _report_bug(error: Exception, saved: str | None, *, verbose: bool) -> NoRetu
 
 def _end(code: int, text: str, problems: Sequence[Problem] = ()) -> NoReturn:
     """Print the error for people, and as JSON if that is requested; then exit."""
-    warn(text.rstrip())
+    # Problems have escaped the values that they quote.
+    warn(*(text.rstrip().splitlines() if problems else split_message(text)))
     put_failure(code, text, problems)
     raise typer.Exit(code)
 

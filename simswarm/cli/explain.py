@@ -78,7 +78,8 @@ def _explain_request(bundle: str, number: str) -> None:
     if lines is None:
         reason = "it succeeded in a live run, went unmeasured, or was under way at the end"
         raise InvalidUsage(f"request {number} left no record: {reason}")
-    put_result({"request": int(number), "explanation": lines}, lambda: put_text("\n  ".join(lines)))
+    shown = [*lines[:1], *(f"  {line}" for line in lines[1:])]
+    put_result({"request": int(number), "explanation": lines}, lambda: put_text(*shown))
 
 
 def _show(found: Explanation) -> None:

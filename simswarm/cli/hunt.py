@@ -353,7 +353,7 @@ def _shrink(target: Target, seed: int, out: Path) -> tuple[Counterexample, Path 
 
 
 def _print_resume_hint(search: Search, found: list[tuple[Counterexample, Path | None]]) -> None:
-    put_detail(f"\nstopped: {_done(search.totals)}")
+    put_detail("", f"stopped: {_done(search.totals)}")
     for _, path in found:
         if path is not None:
             put_detail(f"found  {path}", wrap=False)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from simswarm.cli.exits import LIVE, InvalidUsage, guarded, put_failure
-from simswarm.cli.state import put, put_detail, put_json, state, warn
+from simswarm.cli.state import put, put_detail, put_json, split_message, state, warn
 from simswarm.cli.variables import ENV, ENV_FILE, variable_settings
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.userfiles import make_subfolder, protecting_inputs, refuse_inputs, write_file
@@ -112,7 +112,7 @@ def _write(
     for path, content in paths.items():
         write_file(path, content, private=private)
     if state.format == "text":
-        put("\n".join(f"wrote {path}" for path in paths))
+        put(*(f"wrote {path}" for path in paths))
     else:
         put_json({"files": [str(path) for path in paths], "notes": list(notes)})
     for note in notes:
@@ -151,7 +151,7 @@ def read_running_swarm(context: str | None) -> Snapshot:
     try:
         return read_swarm(context)
     except Unavailable as error:
-        warn(f"error: {error.message}")
+        warn(*split_message(f"error: {error.message}"))
         put_failure(LIVE, error.message)
         raise typer.Exit(LIVE) from None
 

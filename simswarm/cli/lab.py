@@ -104,7 +104,7 @@ def hunt(
         raise InvalidUsage(error.message.removeprefix("lab: ")) from error
     except KeyboardInterrupt as interrupt:
         for note in getattr(interrupt, "__notes__", ()):
-            warn(note)
+            warn(*note.splitlines())
         raise
     _report_hunt(report, out, Path(file), name)
     raise typer.Exit(FAILED if report.findings else OK if report.held else UNDECIDED)
@@ -166,7 +166,7 @@ def _report_hunt(report: Report, out: Path, file: Path, name: str) -> None:
     verdict = "violated" if findings else "held" if report.held else "undecided"
     result = {"verdict": verdict, "runs": report.runs, "findings": findings, "report": str(report)}
     saved = [f"saved {row['page']} and {row['test']}" for row in findings if row["test"]]
-    put_result(result, lambda: put("\n".join([str(report), *saved])))
+    put_result(result, lambda: put(*str(report).split("\n"), *saved))
 
 
 def _choose_stem(out: Path, stem: str, header: str) -> str:
@@ -272,4 +272,4 @@ def _report(grades: Sequence[Grade], path: Path, *, isolated: bool) -> None:
         where = f" ({page})" if page.exists() else ""
         verdict = "FAIL" if grade.failure else "PASS"
         lines.append(f"  {verdict}  {grade.stage.name:<{width}}  {reason}{where}")
-    put_result(results, lambda: put("\n".join([*lines, f"{score:g} of {most:g} points: {path}"])))
+    put_result(results, lambda: put(*lines, f"{score:g} of {most:g} points: {path}"))

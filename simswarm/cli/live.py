@@ -35,7 +35,7 @@ from simswarm.cli.run import (
     overrides,
     repeat_arguments,
 )
-from simswarm.cli.state import put, put_detail, put_json, put_text, say, state, warn
+from simswarm.cli.state import put, put_detail, put_json, put_text, say, split_message, state, warn
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.extras import MissingExtra, needed_by
 
@@ -102,7 +102,7 @@ def live(command: Callable[P, None]) -> Callable[P, None]:
         except ScenarioError:
             raise
         except SimswarmError as error:
-            warn(f"refused: {error.message}")
+            warn(*split_message(f"refused: {error.message}"))
             raise typer.Exit(LIVE) from None
 
     return run
@@ -146,7 +146,7 @@ def _print_check(file: str, backend: dict[str, Any], problems: list[Problem], re
         put_text(f"{'lacks' if lack['fatal'] else 'note':<9} {lack['text']}")
     put_text(f"can do    {CAN_DO}")
     for problem in problems:
-        put(problem.text())
+        put(*problem.text().splitlines())
     if refused:
         put_text(f"{file}: {refused} refused")
     elif not backend["reachable"]:
@@ -370,7 +370,7 @@ def _take_down(folder: StateFolder, *, keep: bool) -> bool:
     try:
         ended = take_down(folder, keep=keep)
     except (FailedPrecondition, NotFound) as error:
-        warn(f"refused: {error.message}")
+        warn(*split_message(f"refused: {error.message}"))
         return False
     processes = f"{ended.processes} {'process' if ended.processes == 1 else 'processes'}"
     put(f"{folder.name}: {processes} and {plural(ended.containers, 'container')} ended")
@@ -486,7 +486,7 @@ def _refuse(problems: list[Problem]) -> None:
 
     refused = [problem for problem in problems if problem.is_error]
     for problem in problems:
-        say(problem.text())
+        say(*problem.text().splitlines())
     if refused:
         say(
             f"refused: {plural(len(refused), 'part')} of this scenario can't be run live",
@@ -517,7 +517,9 @@ def _report_run(
     for warning in done.result["warnings"]:
         put_detail(f"  note  {warning}", style="yellow")
     again = show.run_command(*arguments, *options).replace(" ", " live ", 1)
-    put_detail(f"\n  again     {again}\n  simulated {show.run_command(*arguments)}", wrap=False)
+    put_detail(
+        "", f"  again     {again}", f"  simulated {show.run_command(*arguments)}", wrap=False
+    )
     if unsaved:
         say(f"  note  {unsaved}", style="bold red")
     else:

@@ -84,7 +84,7 @@ def plot(
         drawing = _topology(source) if chosen == "topology" else _of_run(source, chosen, at)
         target = out or source.with_name(f"{source.stem}-{chosen}")
     paths = [str(path) for path in drawing.save(target)]
-    put_result({"files": paths}, lambda: put("\n".join(paths)))
+    put_result({"files": paths}, lambda: put(*paths))
 
 
 def _found(source: Path) -> Path:

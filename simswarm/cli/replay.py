@@ -70,7 +70,10 @@ def _warn(opened: Bundle) -> None:
     engine = opened.meta.get("engine")
     if engine != ENGINE:
         version = opened.meta.get("simswarm")
-        say(f"made by engine {engine}, this is engine {ENGINE}: pip install simswarm=={version}")
+        say(
+            f"made by engine {engine}, this is engine {ENGINE}, so the run may differ; "
+            f"an exact replay needs simswarm {version} with engine {engine}"
+        )
 
 
 def _compare(opened: Bundle, done: Run) -> int:
@@ -90,7 +93,7 @@ def _compare(opened: Bundle, done: Run) -> int:
         put(f"identical: {done.result['events']} events, digest {done.digest}")
     else:
         put(f"different: the replay doesn't confirm {opened.path}")
-        put(list_changes(differences))
+        put(*list_changes(differences).splitlines())
     if done.recorded_digest is not None and done.misses_recorded_digest:
         put_detail(done.recorded_digest.message)
         return NOT_DETERMINISTIC

@@ -51,9 +51,9 @@ def header(scenario: Scenario, seed: int, *, predict: bool = False) -> None:
         parts.append(f"with {mutant} planted")
     put_detail(" · ".join(parts), style="bold")
     if scenario.title and not (predict and scenario.question):
-        put_detail(scenario.title)
+        put_detail(" ".join(scenario.title.split()))
     if scenario.question:
-        put_detail(f"Question: {scenario.question.strip()}", style="cyan")
+        put_detail(f"Question: {' '.join(scenario.question.split())}", style="cyan")
     warn_of_files(scenario.origin.file_warnings)
     put_detail()
 
@@ -190,7 +190,7 @@ def footer(run: Run, arguments: Sequence[str], bundle: str | None) -> None:
             put_detail(f"  note  {warning}", style="yellow")
     put_detail()
     if run.scenario.look_for:
-        put_detail(f"Look for: {run.scenario.look_for.strip()}", style="cyan")
+        put_detail(f"Look for: {' '.join(run.scenario.look_for.split())}", style="cyan")
         put_detail()
     put_detail(f"  again     {run_command(*arguments, '--seed', run.seed)}", wrap=False)
     if bundle is not None:

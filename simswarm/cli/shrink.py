@@ -51,7 +51,7 @@ def shrink(
             found = of_kind(opened, scenario, save)
     except KeyboardInterrupt:
         if path.exists():
-            say(f"\nstopped: {path} is the smallest so far")
+            say("", f"stopped: {path} is the smallest so far")
         raise
     text = header_comment(found, str(path)) + found.text
     saved = save_counterexample(found, path)
@@ -64,7 +64,7 @@ def shrink(
         f"{len(found.faults)} left, {plural(found.runs, 'run')}"
     )
     if state.format == "text":
-        put(text.rstrip("\n"))
+        put(*text.splitlines())
     else:
         put_json({"verdict": "shrunk", **to_json(found, saved), "scenario": text})
     if saved is not None:

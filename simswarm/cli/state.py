@@ -1,4 +1,8 @@
-"""Holds the global flags, and writes to stdout and stderr as they demand."""
+"""Holds the global flags, and writes to stdout and stderr as they demand.
+
+The functions that print take one argument for each line. A newline within an argument is escaped,
+so a value from a file can't begin a line of its own.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +12,7 @@ import sys
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, Literal, TextIO, get_args
 
-from simswarm.swarm.base.printable import printable
+from simswarm.swarm.base.printable import printable, printable_inline
 
 if TYPE_CHECKING:
     from simswarm.report.pipeline import Outcome
@@ -49,17 +53,17 @@ class State:
 state = State()
 
 
-def say(text: str = "", *, style: str = "") -> None:
+def say(*lines: str, style: str = "") -> None:
     """Print progress or a status message to stderr, unless `--quiet` is set."""
     if not state.quiet:
-        _write_line(sys.stderr, text, style)
+        _write_lines(sys.stderr, lines, style)
 
 
-def put_text(text: str = "", *, style: str = "", wrap: bool = True) -> None:
-    """Print a line of the text report to stdout, or to stderr if stdout has another format.
+def put_text(*lines: str, style: str = "", wrap: bool = True) -> None:
+    """Print lines of the text report to stdout, or to stderr if stdout has another format.
 
     Args:
-        text: One or more lines.
+        lines: The lines; without any, an empty line is printed.
         style: A style of the library rich, such as `bold red`. Only terminals show it.
         wrap: Wrap to the terminal's width. Pass False for commands that the user may copy.
     """
@@ -69,14 +73,14 @@ def put_text(text: str = "", *, style: str = "", wrap: bool = True) -> None:
     if wrap and width is not None:
         from simswarm.report.wrapping import wrap_line
 
-        text = "\n".join(part for line in text.split("\n") for part in wrap_line(line, width))
-    _write_line(_report_stream(), text, style)
+        lines = tuple(part for line in lines for part in wrap_line(printable_inline(line), width))
+    _write_lines(_report_stream(), lines, style)
 
 
-def put_detail(text: str = "", *, style: str = "", wrap: bool = True) -> None:
-    """Print a line of the text report as `put_text` does, unless `--quiet` is set."""
+def put_detail(*lines: str, style: str = "", wrap: bool = True) -> None:
+    """Print lines of the text report as `put_text` does, unless `--quiet` is set."""
     if not state.quiet:
-        put_text(text, style=style, wrap=wrap)
+        put_text(*lines, style=style, wrap=wrap)
 
 
 def report_width() -> int | None:
@@ -97,20 +101,29 @@ def _report_stream() -> TextIO:
     return sys.stdout if state.format == "text" else sys.stderr
 
 
-def warn(text: str) -> None:
-    """Print a line to stderr, even with `--quiet`."""
-    _write_line(sys.stderr, text)
+def warn(*lines: str) -> None:
+    """Print lines to stderr, even with `--quiet`."""
+    _write_lines(sys.stderr, lines)
 
 
-def put(text: str) -> None:
+def put(*lines: str) -> None:
     """Print data, a path or a row of a table to stdout, without wrapping or buffering it."""
-    _write_line(sys.stdout, text)
+    _write_lines(sys.stdout, lines)
 
 
-def _write_line(stream: TextIO, text: str, style: str = "") -> None:
-    """Write a line. If the reader has gone, as `head` does, the command goes on without it, so that
+def split_message(message: str) -> list[str]:
+    """Split an error into lines, and mark the later lines: a quoted value may have begun them."""
+    first, *rest = message.rstrip().split("\n")
+    return [first, *(f"  | {line}" for line in rest)]
+
+
+def _write_lines(stream: TextIO, lines: Sequence[str], style: str = "") -> None:
+    _write_escaped(stream, printable("\n".join(map(printable_inline, lines))), style)
+
+
+def _write_escaped(stream: TextIO, text: str, style: str = "") -> None:
+    """Write a text. If the reader has gone, as `head` does, the command goes on without it, so that
     its files and its exit code are the same."""
-    text = printable(text)
     if style and (stream.isatty() or "FORCE_COLOR" in os.environ):
         text = _add_style(stream, text, style)
     try:
@@ -139,7 +152,8 @@ def discard_output(stream: TextIO) -> None:
 def put_json(value: Any) -> None:
     """Print a result as JSON to stdout: indented, or on one line for `ndjson`."""
     state.answered = True
-    put(_as_json(value, indent=None if state.format == "ndjson" else 1))
+    text = _as_json(value, indent=None if state.format == "ndjson" else 1)
+    _write_escaped(sys.stdout, printable(text))
 
 
 def put_json_stream(fields: dict[str, Any], key: str, items: Iterable[Any]) -> None:
@@ -157,9 +171,12 @@ def put_outcomes(suite: str, outcomes: Sequence[Outcome]) -> None:
     from simswarm.report.pipeline import github_annotations, junit
 
     state.answered = True
-    lines = [junit(suite, outcomes)] if state.format == "junit" else github_annotations(outcomes)
-    for line in lines:
-        put(line)
+    if state.format == "junit":
+        put(*junit(suite, outcomes).split("\n"))
+        return
+    for annotation in github_annotations(outcomes):
+        # `put` would escape these workflow commands, which are the only intended ones.
+        _write_escaped(sys.stdout, printable_inline(annotation))
 
 
 def _as_json(value: Any, indent: int | None = None) -> str:

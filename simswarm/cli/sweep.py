@@ -79,7 +79,7 @@ def sweep(
                     running.run(pool, pool.count, add, remote=pool.remote)
         except KeyboardInterrupt:
             if running.saves:
-                say(f"\nstopped: {len(running.rows)} of {planned.total} runs are kept")
+                say("", f"stopped: {len(running.rows)} of {planned.total} runs are kept")
                 say("the same command continues")
             raise
         finally:

@@ -27,7 +27,7 @@ from simswarm.cli.live import ALLOW_PRIVILEGES, ON, check_before_run, live, live
 from simswarm.cli.outputs import save_run
 from simswarm.cli.progress import activity, counted_runs, simulated_time
 from simswarm.cli.run import FILE, SET, overrides, repeat_arguments
-from simswarm.cli.state import put, put_detail, put_result, put_text, say, state
+from simswarm.cli.state import put, put_detail, put_result, put_text, say, split_message, state
 from simswarm.cli.sweep import JOBS, read_seeds
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.extras import needed_by
@@ -159,7 +159,8 @@ def _saved_runs(names: Sequence[str], wanted: Sequence[str], scenario: Scenario)
                 )
         if estimates := [change.describe(*sources) for change in changes.estimates]:
             say(
-                f"the simulation uses the scenario's estimates of times:\n{list_changes(estimates)}"
+                "the simulation uses the scenario's estimates of times:",
+                *list_changes(estimates).splitlines(),
             )
         found.append(replace(run, other_settings=settings))
     return [run for run in found if run.column in wanted]
@@ -197,11 +198,11 @@ def _check_columns(
         else:
             accepted[column] = scenario, own
     for text in texts:
-        say(text)
+        say(*text.splitlines())
     if found.refused and not accepted:
         raise Unavailable(_listed(found.refused))
     for column, why in found.refused.items():
-        say(f"the column {column} is left out: {why}", style="yellow")
+        say(*split_message(f"the column {column} is left out: {why}"), style="yellow")
     return accepted
 
 
@@ -241,7 +242,7 @@ def _play_all(
                 raise
             except SimswarmError as error:
                 found.failures[column] = error.message
-                say(f"  it didn't start: {error.message}", style="bold red")
+                say(*split_message(f"  it didn't start: {error.message}"), style="bold red")
     if not found.runs:
         raise Unavailable(_listed(found.failures))
 
@@ -320,11 +321,11 @@ def _report(
             put(line)
         put("")
         for column, why in found.refused.items():
-            put_text(f"the column {column} was refused: {why}")
+            put_text(*split_message(f"the column {column} was refused: {why}"))
         for column, why in found.failures.items():
-            put_text(f"a run of the column {column} didn't start: {why}")
+            put_text(*split_message(f"a run of the column {column} didn't start: {why}"))
         if validation.other_settings:
-            put_text(f"settings that differ\n{list_changes(validation.other_settings)}")
+            put_text("settings that differ", *list_changes(validation.other_settings).splitlines())
         put_text("UNDECIDED  interrupted" if is_interrupted else verdict(validation))
 
     answer = validation.to_json() | {"refused": found.refused, "not_started": found.failures}

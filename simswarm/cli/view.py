@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 import sys
 from dataclasses import replace
 from pathlib import Path
@@ -140,11 +139,7 @@ def _read(bundle: Bundle) -> Recording:
             message = f"{problem}, so the stored verdicts aren't shown"
             doubt = {"name": "bundle", "verdict": "undecided", "message": message, "at": None}
             result |= {"verdict": "undecided", "expectations": [doubt], "invariants": []}
-        return Recording(load_locked(bundle.lock), result, bundle.trace(), _command(bundle))
-
-
-def _command(bundle: Bundle) -> str:
-    return bundle.meta.get("command") or f"simswarm replay {shlex.quote(bundle.path.name)}"
+        return Recording(load_locked(bundle.lock), result, bundle.trace(), bundle.command)
 
 
 def _with_full_trace(bundle: Bundle) -> Recording:
@@ -169,7 +164,7 @@ def _with_full_trace(bundle: Bundle) -> Recording:
             f"{bundle.path} was made by simswarm {version} and runs differently now: "
             "view its scenario instead"
         )
-    return replace(again.recording(), command=_command(bundle))
+    return replace(again.recording(), command=bundle.command)
 
 
 def _has_display() -> bool:

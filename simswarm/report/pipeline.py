@@ -5,6 +5,7 @@ Source: GitHub's documentation, "Workflow commands for GitHub Actions".
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from typing import Literal, NamedTuple
 from xml.etree import ElementTree
@@ -54,7 +55,9 @@ def junit(suite: str, outcomes: Sequence[Outcome]) -> str:
         elif message:
             ElementTree.SubElement(case, "system-out").text = message
     ElementTree.indent(root)
-    return ElementTree.tostring(root).decode("ascii")
+    # The report may go to a log, where a message must not begin a line of its own. Messages have no
+    # raw `<`, so the newlines of the indentation are those between two tags.
+    return re.sub(r"\n(?! *<)", "&#10;", ElementTree.tostring(root).decode("ascii"))
 
 
 def github_annotations(outcomes: Sequence[Outcome]) -> Iterator[str]:

@@ -28,7 +28,7 @@ from simswarm.scenario.model.applications import TAKES
 from simswarm.scenario.model.machines import DEFAULT_BOOT, DEFAULT_CPUS, DEFAULT_MEMORY
 from simswarm.scenario.model.traffic import CheckingBalancer
 from simswarm.scenario.services import KnownService, Services
-from simswarm.swarm.base.printable import printable
+from simswarm.swarm.base.printable import printable_inline
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.image_names import is_same_image
 from simswarm.swarm.model.specs import Replicated
@@ -81,7 +81,7 @@ def first_scenario(
 
 
 def _line(text: str, comment: str = "") -> str:
-    return f"{text:<{_COMMENT_COLUMN - 2}}  # {printable(comment)}" if comment else text
+    return f"{text:<{_COMMENT_COLUMN - 2}}  # {printable_inline(comment)}" if comment else text
 
 
 def ways_in(services: Services) -> Iterator[dict[str, Any]]:
@@ -156,7 +156,7 @@ class _Writer:
             reasons = (one.reason for one in guesses if one.key.startswith(f"cluster.{key}"))
             for reason in dict.fromkeys(reasons):
                 if reason and not self._shows_variable(reason):
-                    yield f"  # {printable(reason)}"
+                    yield f"  # {printable_inline(reason)}"
             yield f"  {key}: {flow(value)}"
 
     def _size(self, key: str, default: int) -> int:

@@ -12,7 +12,10 @@ import pytest
 import simswarm
 from simswarm.check.history.__main__ import main as check_history
 from simswarm.cli.app import run
+from simswarm.cli.show import run_command
+from simswarm.cli.state import put, put_text, say, state, warn
 from simswarm.problems import ScenarioErrors
+from simswarm.runner.results.bundle import Bundle
 
 CONTROL = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
 EVIL = "\x1b]0;owned\x07\x1b[2J\r\x7f\x9b2J\u202ehi"
@@ -91,3 +94,58 @@ def test_keys_of_a_history_are_escaped(tmp_path, capsys):
     out = capsys.readouterr().out
     assert "hi" in out
     assert not CONTROL.search(out)
+
+
+INJECTED = "a\n::stop-commands::x\nforged ##[error] ##vso[task.complete]\u2028forged"
+
+
+def assert_inert(output: str) -> None:
+    assert "stop-commands" in output
+    assert not re.search(r"##\w*\[", output)
+    assert not [line for line in output.splitlines() if re.match(r"\s*(::stop|forged)", line)]
+
+
+@pytest.mark.parametrize("write", [put, put_text, say, warn])
+def test_a_value_cannot_begin_a_line_or_be_a_workflow_command(capsys, write):
+    state.reset()
+    write(INJECTED, "  ::stop-commands::x")
+    assert_inert("".join(capsys.readouterr()))
+
+
+def test_wrapping_makes_no_workflow_command(capsys, monkeypatch):
+    state.reset()
+    monkeypatch.setenv("COLUMNS", "40")
+    put_text("a" * 39 + " ::stop-commands::x")
+    assert_inert(capsys.readouterr().out)
+
+
+@pytest.mark.parametrize("format", ["text", "json", "junit", "github"])
+@pytest.mark.parametrize("rest", ["", f"{QUOTED}: 1"], ids=["report", "error"])
+def test_no_format_lets_a_scenario_inject_lines(printed, tmp_path, format, rest):
+    (tmp_path / "t.yaml").write_text((SCENARIO + rest).replace(QUOTED, json.dumps(INJECTED)))
+    _, out, err = printed("--format", format, "run", "t.yaml")
+    assert_inert(out + err)
+    assert out.startswith("::error ") == (format == "github")
+
+
+def test_a_bundle_cannot_suggest_a_command(printed, tmp_path):
+    bundle = simswarm.run("simswarm: 1\nuntil: 1s\n").save(tmp_path / "a.swrun")
+
+    def forge(**fields):
+        forged = tmp_path / "forged.swrun"
+        with zipfile.ZipFile(bundle) as source, zipfile.ZipFile(forged, "w") as target:
+            meta = json.dumps(json.loads(source.read("meta.json")) | fields)
+            for name in source.namelist():
+                target.writestr(name, meta if name == "meta.json" else source.read(name))
+        return forged
+
+    for field in ("simswarm", "engine", "format", "load", "live"):
+        code, out, err = printed("replay", forge(**{field: "0.1.0; touch owned"}))
+        assert code == 2
+        assert field in err
+        assert "owned" not in out + err
+    assert "install" not in printed("replay", forge(engine=1))[2]
+    honest = run_command("it's; here.yaml", "--set", "title=a\n'b")
+    assert Bundle(forge(command=honest)).command == honest
+    for command in ("touch owned", "simswarm run a; touch owned", "simswarm run $(touch owned)"):
+        assert Bundle(forge(command=command)).command == "simswarm replay forged.swrun"

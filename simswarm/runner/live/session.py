@@ -99,7 +99,8 @@ def _take_down_after(done: Run, folder: StateFolder, say: Say) -> None:
 
 def _say_what_is_left(ended: TakenDown, folder: StateFolder, say: Say) -> None:
     if ended.warning:
-        say(f"not finished: {ended.warning}\ntry again: simswarm live down --name {folder.name}")
+        say(f"not finished: {ended.warning}")
+        say(f"try again: simswarm live down --name {folder.name}")
 
 
 def start_swarm(

@@ -20,6 +20,8 @@ import errno
 import io
 import json
 import lzma
+import re
+import shlex
 import struct
 import zipfile
 import zlib
@@ -28,7 +30,7 @@ from functools import cached_property
 from hashlib import sha256
 from itertools import zip_longest
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
 
 import msgspec
 
@@ -53,6 +55,21 @@ UNREADABLE = (
 )
 """Errors that a damaged or foreign zip may raise."""
 _EPOCH = (1980, 1, 1, 0, 0, 0)
+_VERSION = r"\A[0-9][0-9A-Za-z.+]{0,39}\Z"
+_RUN_COMMAND = re.compile(r"""simswarm run (?:[\w@%+=:,./ -]|'[^']*'|"'"|\$'(?:[^'\\]|\\.)*')+""")
+"""A command whose arguments are all quoted, so that a shell runs nothing else."""
+
+
+class _MetaFields(msgspec.Struct):
+    """The fields of `meta.json` that commands print or compute with."""
+
+    format: int
+    simswarm: Annotated[str, msgspec.Meta(pattern=_VERSION)] = "0"
+    engine: int = 0
+    command: str = ""
+    live: bool = False
+    load: float | None = None
+    validation: str | None = None
 
 
 class BundleError(ScenarioError):
@@ -163,6 +180,10 @@ class Bundle:
         missing = [name for name in (LOCK, TRACE, RESULT, META) if name not in self._parts]
         if missing:
             raise BundleError(f"{path}: not a run bundle ({missing[0]} is missing)")
+        try:
+            msgspec.convert(self.meta, _MetaFields)
+        except (msgspec.ValidationError, UnicodeError) as error:
+            raise BundleError(f"{path}: {META} is damaged ({error})") from None
         if self.meta.get("format") != FORMAT:
             raise BundleError(f"{path}: a bundle of format {self.meta.get('format')}, not {FORMAT}")
 
@@ -180,6 +201,14 @@ class Bundle:
     def meta(self) -> Json:
         """The versions, the digest and the options of the run."""
         return self._object(META)
+
+    @property
+    def command(self) -> str:
+        """A command that repeats the run, and is safe to paste into a shell."""
+        stored: str = self.meta.get("command", "")
+        if stored.isprintable() and _RUN_COMMAND.fullmatch(stored):
+            return stored
+        return f"simswarm replay {shlex.quote(self.path.name)}"
 
     @property
     def views(self) -> list[Json]:

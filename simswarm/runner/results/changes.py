@@ -7,6 +7,8 @@ from collections.abc import Iterator, Sequence
 from itertools import zip_longest
 from typing import NamedTuple
 
+from simswarm.swarm.base.printable import printable_inline
+
 MAX_SHOWN_CHANGES = 8
 MAX_VALUE_LENGTH = 100
 
@@ -41,7 +43,7 @@ def list_changes(descriptions: Sequence[str]) -> str:
     lines = list(descriptions[:MAX_SHOWN_CHANGES])
     if omitted := len(descriptions) - len(lines):
         lines.append(f"and {omitted} more")
-    return "\n".join(f"  {line}" for line in lines)
+    return "\n".join(f"  {printable_inline(line)}" for line in lines)
 
 
 def _format_value(value: object) -> str:

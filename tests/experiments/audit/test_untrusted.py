@@ -153,3 +153,21 @@ def test_a_secret_of_the_cluster_scenario_keeps_its_hosts():
     write_stack("environment: [DSN]", "  db: {image: 'd:1'}")
     services = Services(read_subject([STACK], Path("on.yaml"), {}).scenario)
     assert [found.host for found in named_hosts(services.by_name["web"].spec, services)] == ["db"]
+
+
+@pytest.mark.slow
+def test_no_output_of_an_audit_has_a_secret_or_an_injected_line(capsys, monkeypatch):
+    monkeypatch.setenv("DB_PASSWORD", "hunter2")
+    Path(".git/config").write_text("hunter2")
+    mount = r'{type: bind, source: "/srv/$DB_PASSWORD\n::stop-commands::x\n", target: /data}'
+    write_stack(f"volumes: [{mount}], configs: [a]", "configs: {a: {file: .git/config}}")
+    options = "--env DB_PASSWORD --format github --fix out/a.yml --save out/a.html --out out -j 1"
+    assert run(["audit", "stack.yml", *options.split()]) == 1
+    printed = "".join(capsys.readouterr())
+    assert "/srv/hidden-f52fbd" in printed
+    assert not re.search(r"^\s*::stop", printed, re.MULTILINE)
+    saved = [file for file in Path("out").rglob("*") if file.is_file()]
+    assert {file.suffix for file in saved} >= {".yml", ".html", ".yaml"}
+    for text in (printed, *(file.read_text() for file in saved)):
+        assert "hunter2" not in text
+        assert base64.b64encode(b"hunter2").decode() not in text
