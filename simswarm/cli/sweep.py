@@ -98,7 +98,7 @@ def read_seeds(text: str | None) -> list[int] | None:
     try:
         return list(quantities.seeds(text))
     except ValueError as error:
-        raise InvalidUsage(f"--seeds {text}: such as 1..200") from error
+        raise InvalidUsage(f"--seeds {text}: {error}; write a range such as 1..200") from error
 
 
 def _show_plan(running: Sweep) -> None:

@@ -203,7 +203,13 @@ def process_pool(
 
     `imports_main`: False lets a script without `if __name__ == "__main__"` use the pool.
     """
-    count = count or os.cpu_count() or 1
+    cores = os.cpu_count() or 1
+    count, limit = count or cores, max(64, 4 * cores)  # Each process takes about 100 MB.
+    if count > limit:
+        raise FailedPrecondition(
+            f"jobs: expected at most {limit} processes, found {count:,}; "
+            f"more than one per core ({cores}) isn't faster"
+        )
     if fork and sys.platform == "linux" and threading.active_count() == 1:
         pool = ProcessPoolExecutor(count, multiprocessing.get_context("fork"), _init_worker)
         pool.submit(identity)  # forks all workers now, before a progress bar starts its thread

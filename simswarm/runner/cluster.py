@@ -41,7 +41,7 @@ from simswarm.runner.results.result import (
     state_json,
 )
 from simswarm.runner.results.run import Trace, warn_of_private_files
-from simswarm.runner.runner import ScenarioRunner
+from simswarm.runner.runner import ScenarioRunner, require_bounded
 from simswarm.runner.state.targets import named_nodes
 from simswarm.scenario.grammar.targets import WORDS
 from simswarm.scenario.loading.lint import unused_image_notes
@@ -207,6 +207,7 @@ class Cluster:
         return self.now
 
     def _advance_to(self, to: Instant) -> None:
+        require_bounded(to)
         self._env.advance_to(to)
 
     def _run_swarm(self, to: Instant) -> None:

@@ -68,18 +68,20 @@ from simswarm.runner.state.readiness import unknown_member
 from simswarm.runner.state.shortages import shortage_notes
 from simswarm.runner.waiting import (
     GOSSIP_PATIENCE,
+    PATIENCE,
     POLL_INTERVAL,
     time_limit,
     unready_reason,
     wait_for_gossip,
 )
+from simswarm.scenario.grammar.durations import LONGEST_RUN
 from simswarm.scenario.guesses import Guess
 from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.lint import unused_image_notes
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import ScenarioError
-from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant, format_duration
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.sim.machine.plugins import SecretDriver, VolumePlugin
 from simswarm.worlds.sim.recorder import trace_digest
@@ -91,6 +93,8 @@ MEASURING_LIMIT: Duration = 1800 * SECOND
 """Replaces `GRACE` while a time that the caller wants to measure is unknown."""
 LATE_TIMES_LIMIT: Duration = 300 * SECOND
 """The same for `measure_late_times`, whose callers mainly need the verdicts of many runs."""
+LONGEST_IMPLIED_RUN: Duration = 7 * 24 * HOUR
+"""The limit where no `until` asks for the time, so that a mistyped duration is an error."""
 SLICE: Duration = SECOND
 SHORT_SLICE: Duration = SLICE // 50
 REQUEST_SLICE: Duration = SLICE // 10
@@ -127,6 +131,21 @@ def require_swarm(scenario: Scenario, planted: str | None = None) -> None:
     if scenario.x_mutant not in (None, planted):
         raise ScenarioError(
             f"{name} has a planted bug (x-mutant), which this can't plant; {commands} can"
+        )
+
+
+def require_bounded(
+    end: Instant, limit: Duration = LONGEST_RUN, hint: str = "choose an earlier end"
+) -> None:
+    """Check that a run ends within a limit. Both times are in nanoseconds.
+
+    Raises:
+        ScenarioError: the run is longer.
+    """
+    if end > limit:
+        raise ScenarioError(
+            f"expected at most {format_duration(limit)} of simulated time, but this run needs "
+            f"up to {format_duration(end)}: {hint}"
         )
 
 
@@ -177,6 +196,7 @@ class ScenarioRunner:
             scenario = scenario.model_copy(update={"cluster": cluster})
         self.scenario = scenario
         self.until = scenario.until if until is None else until
+        require_bounded(self.until or 0)
         self.world: World = world or build_world(scenario, self.seed, record_steps, digest=digest)
         self._is_simulated = world is None
         self._shares_objects = shares_objects and self._is_simulated
@@ -250,6 +270,9 @@ class ScenarioRunner:
         world, simulation = self.world, self.simulation
         limit = time_limit(world, self.scenario.services)
         while not self._is_ready():
+            if world.t >= PATIENCE:  # not earlier: most stacks need only a part of their limit
+                hint = "shorten the start times and health check intervals that `begin` waits for"
+                require_bounded(limit, LONGEST_IMPLIED_RUN, hint)
             if world.t >= limit:
                 self.end = world.t
                 self.begin_failure = f"not converged after {span(limit)}: {self._unready_reason()}"
@@ -377,6 +400,9 @@ class ScenarioRunner:
     def play_to_end(self, progress: Progress | None = None) -> None:
         """Run to the end, without waiting for requests."""
         while not self._is_over(known := self.known_end):
+            if self.until is None and self.end >= PATIENCE:  # A distant deadline may be met early.
+                hint = "shorten the times of its events and expectations, or set `until`"
+                require_bounded(max(known, self.end), LONGEST_IMPLIED_RUN, hint)
             length = SHORT_SLICE if progress is not None and self._is_large else SLICE
             next_slice = (self.end // length + 1) * length
             stop = min(known, next_slice) if self.end < known else next_slice

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import base64
 import binascii
+import errno
 import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
@@ -29,6 +30,8 @@ from simswarm.swarm.model.secrets_configs import SecretOrConfigKind, fingerprint
 
 MAX_BYTES = 2_000_000
 """More than the swarm takes: what is cut here is refused there."""
+MAX_STACK_BYTES = 100_000_000
+"""The total size of the files that one stack names, counting each use."""
 _VALUE = re.compile(rb"^([^\r\n#][^\r\n=]*=)([^\r\n]+)", re.MULTILINE)
 _COMMENT = re.compile(rb"^[ \t]*#[^\n]*", re.MULTILINE)
 _QUOTED = re.compile(
@@ -103,6 +106,7 @@ class StackFiles:
 
     def __init__(self, files: Files, locked: LockedFiles) -> None:
         self._files, self._locked = files, locked.files
+        self._total_bytes = 0
         self.kept: dict[str, dict[str, Any]] = {}
         """The payloads for a locked scenario."""
 
@@ -117,6 +121,10 @@ class StackFiles:
             found = from_lock(locked) if locked else _read(kind, path, self._files)
         except NoPayload as error:
             raise OSError(22, str(error)) from None
+        self._total_bytes += len(found.data)
+        if self._total_bytes > MAX_STACK_BYTES:
+            reason = f"the files of a stack may have at most {MAX_STACK_BYTES:,} bytes in total"
+            raise OSError(errno.EFBIG, reason)
         self.kept.setdefault(kind, {})[path] = found.kept.model_dump(exclude_defaults=True)
         return found.data
 
@@ -228,7 +236,7 @@ def hold(
     """Return the data of a config; for a secret, placeholder data unless `keep_secrets` is set."""
     if kind == "config":
         return SecretOrConfigData(data, Payload(base64=base64.b64encode(data).decode()))
-    kept = Payload(sha256=fingerprint(data), size=len(data))
+    kept = Payload(sha256=fingerprint(data), size=min(len(data), MAX_BYTES))
     return SecretOrConfigData(data, kept) if keep_secrets or not data else from_lock(kept)
 
 
@@ -236,8 +244,10 @@ def from_lock(payload: Payload) -> SecretOrConfigData:
     """Return a payload from its entry in a locked scenario.
 
     Raises:
-        NoPayload: it is damaged.
+        NoPayload: it is damaged, or claims a size that no locked scenario has.
     """
+    if payload.size > MAX_BYTES:
+        raise NoPayload(f"expected a size of at most {MAX_BYTES:,} bytes, found {payload.size:,}")
     if payload.base64 is None:
         known = stand_in(payload.sha256 or "", payload.size) if payload.size else b""
         return SecretOrConfigData(known, payload)

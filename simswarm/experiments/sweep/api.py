@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Iterable, Mapping
+from itertools import islice
 from numbers import Integral
 from pathlib import Path
 from typing import Any
@@ -19,6 +20,7 @@ from simswarm.experiments.sweep.table import Table
 from simswarm.runner.results.run import warn_of_private_files
 from simswarm.runner.runner import require_swarm
 from simswarm.scenario.grammar import quantities
+from simswarm.scenario.grammar.quantities import MAX_RUNS
 from simswarm.scenario.loading.load import load_changed
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Scenario
@@ -91,7 +93,10 @@ def _run_in(folder: Path, planned: Plan, jobs: int | None) -> list[Row]:
 
 
 def _seeds(given: int | str | Iterable[int]) -> list[int]:
-    problem = f"seeds={given!r}: expected a number of seeds, '1..40', or whole numbers from 0"
+    problem = (
+        f"seeds={given!r}: expected a number of seeds, '1..40', or whole numbers from 0; "
+        f"at most {MAX_RUNS:,} seeds"
+    )
     found: list[Any] = []
     if isinstance(given, str):
         try:
@@ -99,10 +104,12 @@ def _seeds(given: int | str | Iterable[int]) -> list[int]:
         except ValueError:
             raise ValueError(problem) from None
     elif isinstance(given, Iterable):
-        found = list(given)
-    elif isinstance(given, int | np.integer):
+        found = list(islice(given, MAX_RUNS + 1))
+    elif isinstance(given, int | np.integer) and given <= MAX_RUNS:
         found = list(range(1, given + 1))
-    if not found or not all(isinstance(seed, Integral) and int(seed) >= 0 for seed in found):
+    if not 0 < len(found) <= MAX_RUNS:
+        raise ValueError(problem)
+    if not all(isinstance(seed, Integral) and int(seed) >= 0 for seed in found):
         raise ValueError(problem)
     # a seed that is given twice is the same run, and must not narrow an interval
     return list(dict.fromkeys(map(int, found)))

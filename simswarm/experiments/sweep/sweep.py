@@ -20,6 +20,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
 from hashlib import sha256
 from itertools import islice
+from math import prod
 from pathlib import Path
 from typing import Any
 
@@ -41,6 +42,7 @@ from simswarm.experiments.sweep.job import (
 )
 from simswarm.report.figure import write_csv
 from simswarm.report.sample import Sample, share_interval
+from simswarm.scenario.grammar.quantities import MAX_RUNS
 from simswarm.scenario.loading.lint import unused_image_notes
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Scenario
@@ -137,6 +139,11 @@ def plan(
     if measures is None and described:
         measures = described.measure
     chosen = tuple(seeds if seeds is not None else described.seeds if described else range(1, 101))
+    if (total := len(chosen) * prod(map(len, grid.values()))) > MAX_RUNS:
+        raise ScenarioError(
+            f"expected a sweep of at most {MAX_RUNS:,} runs, found {total:,}: "
+            "use fewer seeds or a smaller grid"
+        )
     found = tuple(cells(grid))
     text = lock(scenario)
     warnings = dict(scenario.origin.file_warnings)

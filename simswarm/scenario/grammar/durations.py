@@ -17,7 +17,7 @@ from collections.abc import Mapping
 from typing import Annotated, Any, TypeAlias
 
 from simswarm.scenario.grammar.forms import CustomSyntax, JsonSchema, describe, invalid
-from simswarm.swarm.base.time import Duration, format_duration, parse_duration
+from simswarm.swarm.base.time import HOUR, Duration, format_duration, parse_duration
 from simswarm.swarm.base.values import Value
 from simswarm.worlds.sim.distributions import Fixed as Fixed
 from simswarm.worlds.sim.distributions import Quantiles as Quantiles
@@ -25,6 +25,8 @@ from simswarm.worlds.sim.distributions import Uniform as Uniform
 
 LONGEST: Duration = 2**62
 """About 146 years: sums of two spans still fit 64 bits."""
+LONGEST_RUN: Duration = 365 * 24 * HOUR
+"""The most simulated time that a user can ask for."""
 NEEDS_UNIT = "a duration needs a unit, such as 500ms, 30s, 2m or 1m30s"
 PATTERN = r"^\s*(\d+(\.\d+)?(ns|us|µs|ms|s|m|h|d))+\s*$"
 _BARE = re.compile(r"\s*\d{1,9}(\.\d+)?\s*")

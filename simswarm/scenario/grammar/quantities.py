@@ -38,6 +38,8 @@ _SEEDS = re.compile(r"(\d{1,18})\s*(?:\.\.\s*(\d{1,18}))?")
 _DECIMAL = re.compile(r"\d{1,9}(?:\.\d{1,9})?")
 MAX_RATE = 10_000
 """Requests per second; each one is simulated."""
+MAX_RUNS = 1_000_000
+"""The most seeds in a list, and the most runs in a sweep; each run's result is kept in memory."""
 _PER = {"s": SECOND, "m": MINUTE, "h": HOUR, "d": 24 * HOUR}
 _BINARY = {"": 0, "k": 1, "m": 2, "g": 3, "t": 4, "p": 5}
 
@@ -190,6 +192,9 @@ def seeds(value: object) -> Seeds:
     found = tuple(_seed_range(part) for part in parts)
     if not found or any(first > last for first, last in found):
         raise invalid("E113", f"{describe(value)} holds no seed", "such as 1..200")
+    if (count := sum(last - first + 1 for first, last in found)) > MAX_RUNS:
+        message = f"expected at most {MAX_RUNS:,} seeds, found {count:,}"
+        raise invalid("E105", message, "split the range")
     return Seeds(found)
 
 

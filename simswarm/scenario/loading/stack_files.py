@@ -41,7 +41,7 @@ from simswarm.swarm.manager.controlapi.validation import (
 )
 from simswarm.swarm.model.constraints import parse
 from simswarm.swarm.model.secrets_configs import KINDS, SecretOrConfigSpec
-from simswarm.swarm.model.specs import Replicated, ServiceSpec
+from simswarm.swarm.model.specs import Replicated, ReplicatedJob, ServiceSpec
 from simswarm.yamltext import Document, Padded, Path
 
 FOLDER = "/stack"
@@ -294,9 +294,12 @@ class _Report:
 
     def check_service(self, spec: ServiceSpec) -> None:
         """Report a service that the swarm refuses, or a simulation."""
-        if isinstance(spec.mode, Replicated) and spec.mode.replicas > MAX_REPLICAS:
-            message = f"more than {MAX_REPLICAS:,} replicas of a service are not supported"
-            self._add("E105", message, ("services", spec.name, "deploy", "replicas"))
+        match spec.mode:
+            case Replicated(replicas=count) | ReplicatedJob(total_completions=count) if (
+                count > MAX_REPLICAS
+            ):
+                message = f"more than {MAX_REPLICAS:,} replicas of a service are not supported"
+                self._add("E105", message, ("services", spec.name, "deploy", "replicas"))
         try:
             validate_service_spec(spec)
         except InvalidSpec as error:

@@ -45,7 +45,7 @@ from simswarm.scenario.model.machines import (
 from simswarm.scenario.model.topology import Topology
 from simswarm.swarm.base.engine import VolumeOperation
 from simswarm.swarm.base.errors import InvalidSpec
-from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
+from simswarm.swarm.base.time import HOUR, MILLISECOND, SECOND, Duration, format_duration
 from simswarm.swarm.base.values import Labels, Value, labels
 from simswarm.swarm.manager.controlapi.secrets_configs import validate_secret_or_config
 from simswarm.swarm.manager.controlapi.validation import validate_name
@@ -163,6 +163,17 @@ class RaftTuning(FrozenModel):
             given = self.model_fields_set
             key = "election_tick" if "election_tick" in given else "heartbeat_tick"
             raise invalid("E105", message, "Swarm has 10 and 1", key=key)
+        return self
+
+    @model_validator(mode="after")
+    def _limit_election_timeout(self) -> Self:
+        # Up to one election timeout is simulated before t = 0, whatever `until` says.
+        if (timeout := self.election_tick * self.tick) > HOUR:
+            message = (
+                f"expected an election timeout of at most 1h, found {format_duration(timeout)}"
+            )
+            key = "election_tick" if "election_tick" in self.model_fields_set else "tick"
+            raise invalid("E105", message, "lower tick or election_tick", key=key)
         return self
 
 

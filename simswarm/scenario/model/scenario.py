@@ -6,7 +6,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import ConfigDict, Field
 
-from simswarm.scenario.grammar.durations import Span, TimeRangeField
+from simswarm.scenario.grammar.durations import LONGEST_RUN, Span, TimeRangeField
 from simswarm.scenario.grammar.durations import Spread as DurationDistribution
 from simswarm.scenario.grammar.forms import (
     CustomSyntax,
@@ -125,7 +125,7 @@ class Scenario(Located):
     begin: Literal["converged"] | None = None
     """`converged`: time 0 is when every task listens and every node knows it; default: when the
     stacks are deployed."""
-    until: Span | None = None
+    until: Annotated[Span, Field(le=LONGEST_RUN)] | None = None
     """The end of the run; default: the last event and window, then converged or 60 s more."""
     stack: StacksField = ()
     """The stacks that are deployed at 0, one after the other, without a prefix."""

@@ -12,7 +12,7 @@ from simswarm.scenario.grammar.forms import CustomSyntax, FrozenModel, describe,
 from simswarm.scenario.grammar.quantities import Memory, Positive, RateField, Text
 from simswarm.scenario.grammar.targets import Labelled, Named, Targets, label_selector, write_target
 from simswarm.scenario.model.applications import SHORTEST_PERIOD, Retries
-from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.time import HOUR, SECOND
 from simswarm.swarm.base.values import label
 from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.worlds.sim.traffic.requests import BY_PORT, Via
@@ -79,7 +79,7 @@ class Flow(FrozenModel):
     port: Annotated[Positive, Field(le=65535)] | None = None
     """The published port, or with `vip` and `dnsrr` the containers'; default: the service's
     first."""
-    timeout: Annotated[Span, Field(gt=0)] = 5 * SECOND
+    timeout: Annotated[Span, Field(gt=0, le=HOUR)] = 5 * SECOND
     connections: Literal["new", "kept"] = "new"
     size: Memory = 4096
     """The size of an answer."""

@@ -20,6 +20,7 @@ from typing import Any, NamedTuple, TypeAlias
 from simswarm.swarm.base.errors import SimswarmError, Unsupported
 
 DEPTH_LIMIT = 50
+PADDING_LIMIT = 10_000
 _ACTION = re.compile(r"\{\{(- )?(.*?)( -)?\}\}", re.DOTALL)
 _TOKEN = re.compile(
     r"""\s*(?:(?P<text>"(?:[^"\\\n]|\\.)*"|`[^`]*`)|(?P<number>[-+]?\d+(?:\.\d+)?)"""
@@ -480,6 +481,14 @@ def _title(text: str) -> str:
     return re.sub(r"\b\w", lambda found: found[0].upper(), text)
 
 
+def _pad(text: str, before: int, after: int) -> str:
+    if max(before, after) > PADDING_LIMIT:
+        raise Unsupported(
+            f"pad adds at most {PADDING_LIMIT:,} spaces, found {max(before, after):,}"
+        )
+    return " " * before + text + " " * after if text else text
+
+
 def _printf(form: str, *values: Any) -> str:
     left = list(values)
 
@@ -507,7 +516,7 @@ FUNCTIONS: Mapping[str, Callable[..., Any]] = {
     "lower": lambda text: text.lower(),
     "upper": lambda text: text.upper(),
     "title": _title,
-    "pad": lambda text, before, after: " " * before + text + " " * after if text else text,
+    "pad": _pad,
     "truncate": lambda text, length: text[:length],
     "println": lambda *values: " ".join(shown(value) for value in values) + "\n",
     "print": lambda *values: "".join(shown(value) for value in values),

@@ -81,3 +81,11 @@ def test_a_recording_has_failed_events_and_only_the_variables_that_are_used(tmp_
         assert image.startswith("app:7")
     assert "nobody-asks" not in file.read_text()
     assert simswarm.run(file).result["recorded_digest"]["outcome"] == "same"
+
+
+def test_the_size_of_a_secret_is_limited(server):
+    files = {"secret": {"key": {"sha256": "abcdef", "size": 5_000_000_000_000}}}
+    stack = {"services": WEB, "secrets": {"key": {"file": "key"}}, "x-simswarm": {"files": files}}
+    response = server.send("POST", "/simswarm/inject", {"deploy": stack})
+    assert response.status == 400
+    assert "at most 2,000,000 bytes" in str(response)

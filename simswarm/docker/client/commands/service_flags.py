@@ -335,7 +335,7 @@ def service_change(parsed: Parsed, *, is_update: bool) -> ServiceChange:
         without_none(settings),
         {path: change for path, change in lists.items() if change != ListChange()},
         replicas=parsed.one("replicas", values.replicas),
-        max_concurrent=parsed.one("max-concurrent", values.unsigned),
+        max_concurrent=parsed.one("max-concurrent", values.replicas),
         force=parsed.is_set("force"),
         no_health_check=parsed.switch("no-healthcheck"),
         log_driver=parsed.last("log-driver") or "",

@@ -13,6 +13,7 @@ from simswarm.experiments.lab.planning import TIMEOUT_RANGE
 from simswarm.experiments.lab.run import Promises
 from simswarm.problems import ScenarioErrors
 from simswarm.scenario.grammar.forms import FrozenModel
+from simswarm.scenario.grammar.quantities import MAX_RUNS
 from simswarm.scenario.text.files import read_text
 from simswarm.scenario.text.translate import Translator
 from simswarm.yamltext import Document
@@ -27,7 +28,7 @@ class Stage(FrozenModel):
         "swarm"
     )
     members: Annotated[int, Field(ge=1, le=9)] = 3
-    seeds: Annotated[int, Field(ge=1)] = 100
+    seeds: Annotated[int, Field(ge=1, le=MAX_RUNS)] = 100
     promises: Promises = "all"
     max_election_timeout: Annotated[int, Field(ge=TIMEOUT_RANGE[0], le=TIMEOUT_RANGE[1])] = (
         MAX_ELECTION_TIMEOUT

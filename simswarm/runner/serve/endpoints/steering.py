@@ -19,13 +19,13 @@ from simswarm.runner.serve.session import MAX, Session, parse_speed
 from simswarm.runner.serve.streams import POLL_SECONDS, Chunks, Stream
 from simswarm.runner.serve.timestamps import Timestamps
 from simswarm.runner.simulation import asks_about_gossip
+from simswarm.scenario.grammar.durations import LONGEST_RUN
 from simswarm.scenario.loading.load import load_data
 from simswarm.scenario.model import Event, actions
-from simswarm.swarm.base.time import HOUR, MINUTE, SECOND, Duration, format_duration, parse_duration
+from simswarm.swarm.base.time import MINUTE, SECOND, Duration, format_duration, parse_duration
 from simswarm.yamltext import Document
 
 BATCH = 1000
-LONGEST_ADVANCE: Duration = 365 * 24 * HOUR
 CONVERGENCE_LIMIT: Duration = 10 * MINUTE
 INSTEAD_OF_FILES = "give a stack inline, and create secrets and configs with docker's client"
 
@@ -61,7 +61,7 @@ def _duration(value: object) -> Duration:
         span = parse_duration(str(value))
     except ValueError as error:
         raise ApiError(400, f"{error}, found '{value}'") from None
-    if not 0 <= span <= LONGEST_ADVANCE:
+    if not 0 <= span <= LONGEST_RUN:
         raise ApiError(400, f"expected a duration between 0s and a year, found '{value}'")
     return span
 
