@@ -95,10 +95,11 @@ def test_every_command_answers_with_one_json_object(cli, words):
     assert isinstance(json.loads(out), dict)
 
 
-def test_a_place_that_cannot_be_written_to_is_found_out_before_the_run(cli):
-    code, out, err = cli("run", "tiny.yaml", "--out", "tiny.yaml")
+def test_a_place_that_cannot_be_written_to_is_found_out_before_the_run(cli, here):
+    (here / "taken").touch()
+    code, out, err = cli("run", "tiny.yaml", "--out", "taken")
     assert code == 2
-    assert "tiny.yaml: File exists" in err
+    assert "taken: File exists" in err
     assert "swarm is up" not in out
 
 

@@ -304,3 +304,16 @@ def test_a_journal_that_could_not_be_started_does_not_block_the_next_attempt(mon
             journal.open({"scenario": "a"})
         journal.add([{"seed": 1}])
     assert Journal(Path("out")).open({"scenario": "a"}) == []
+
+
+@pytest.mark.slow
+def test_the_lab_keeps_the_findings_and_the_source_of_each_program(capsys):
+    tests = []
+    for script in ("main.py", "ada/main.py", "main.py"):
+        Path(script).write_text("raise RuntimeError('broken')\n")
+        tests.append(run_json(capsys, f"lab hunt {script} --seeds 1")[1]["findings"][0]["test"])
+    assert tests[0] == tests[2] != tests[1]
+    report = simswarm.lab.hunt(simswarm.lab.maelstrom("main.py"), seeds=1)
+    for save in (report.save_page, report.save_test):
+        with pytest.raises(OSError, match="the input file"):
+            save("main.py")
