@@ -5,18 +5,13 @@ The limits count simulated time and steps, not real time, so a result doesn't de
 
 from __future__ import annotations
 
-from simswarm.runner.runner import ScenarioRunner
-from simswarm.swarm.base.errors import ScenarioError
+from simswarm.runner.runner import ScenarioRunner, WorkLimitExceeded
 from simswarm.swarm.base.time import Duration, format_duration
 
 STEPS_ON_SMALL_CLUSTER = 200_000
 """About 25 times what the longest experiment on a typical stack takes."""
 _SMALL_CLUSTER_NODES = 6
 _STEPS_PER_SERVICE = 10_000
-
-
-class WorkLimitExceeded(ScenarioError):
-    """A run was stopped before its result was known."""
 
 
 def check_work_limit(runner: ScenarioRunner, max_time: Duration | None = None) -> None:

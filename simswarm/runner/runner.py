@@ -112,6 +112,10 @@ Progress = Callable[[Instant, Instant], None]
 """Called with the simulated time so far and the expected end; that is 0 before t = 0."""
 
 
+class WorkLimitExceeded(ScenarioError):
+    """A run was stopped before its result was known."""
+
+
 def require_swarm(scenario: Scenario, planted: str | None = None) -> None:
     """Check that `ScenarioRunner` would run a scenario as its file says.
 
@@ -140,10 +144,10 @@ def require_bounded(
     """Check that a run ends within a limit. Both times are in nanoseconds.
 
     Raises:
-        ScenarioError: the run is longer.
+        WorkLimitExceeded: the run is longer.
     """
     if end > limit:
-        raise ScenarioError(
+        raise WorkLimitExceeded(
             f"expected at most {format_duration(limit)} of simulated time, but this run needs "
             f"up to {format_duration(end)}: {hint}"
         )

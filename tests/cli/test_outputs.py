@@ -20,6 +20,7 @@ from simswarm.cli.app import COMMANDS, run
 from simswarm.experiments.audit.auditor import Auditor
 from simswarm.experiments.audit.saving import save_generated, save_scenarios
 from simswarm.experiments.journal import Journal
+from simswarm.experiments.lab import hashseed
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.swarm.base.errors import FailedPrecondition
 
@@ -307,7 +308,9 @@ def test_a_journal_that_could_not_be_started_does_not_block_the_next_attempt(mon
 
 
 @pytest.mark.slow
-def test_the_lab_keeps_the_findings_and_the_source_of_each_program(capsys):
+def test_the_lab_keeps_the_findings_and_the_source_of_each_program(capsys, monkeypatch):
+    # Repeating each finding under other hash seeds would start a dozen interpreters.
+    monkeypatch.setattr(hashseed, "play_elsewhere", lambda play, *_: play())
     tests = []
     for script in ("main.py", "ada/main.py", "main.py"):
         Path(script).write_text("raise RuntimeError('broken')\n")

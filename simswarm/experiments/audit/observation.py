@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from simswarm.experiments.audit.evidence import Evidence, Fault, ImageRuns, find_pending_reason
-from simswarm.experiments.work_limit import WorkLimitExceeded, check_work_limit, describe_time_limit
-from simswarm.runner.runner import ScenarioRunner
+from simswarm.experiments.work_limit import check_work_limit, describe_time_limit
+from simswarm.runner.runner import ScenarioRunner, WorkLimitExceeded
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.dependencies import broken_dependency
 from simswarm.runner.state.ground_truth import runs_image
