@@ -84,7 +84,9 @@ def _class_switch(name: str, real: type, base: Any) -> type:
             return isinstance(item, (real, base)) if cls is switch else cls in type(item).__mro__
 
         def __subclasscheck__(cls, other: type) -> bool:
-            return issubclass(other, (real, base)) if cls is switch else cls in other.__mro__
+            # Not `issubclass`: an abstract `base` asks its subclasses, including this class.
+            parents = (real, base) if cls is switch else (cls,)
+            return any(parent in other.__mro__ for parent in parents)
 
     def initialize(self: object, *args: Any, **kwargs: Any) -> None:
         """Pass the machine's own first arguments to the simulated class."""

@@ -1,6 +1,7 @@
 """Whole programs in the lab: ours, with and without mistakes, and a library from PyPI."""
 
 import asyncio
+import io
 import json
 import logging
 import os
@@ -17,6 +18,7 @@ from idna import encode
 from simswarm import lab
 from simswarm.cli.app import run
 from simswarm.experiments.lab.planning import PlanOptions, plan_for_seed
+from simswarm.experiments.lab.process.seam import _class_switch
 from simswarm.experiments.lab.recorder import record
 from simswarm.experiments.lab.run import Subject
 from tools.foreign.rafts import PROGRAMS, hunt
@@ -272,3 +274,12 @@ def test_findings_are_kept_if_a_later_run_uses_what_is_not_simulated(forks_at):
     Forks.runs = forks_at - 1
     with pytest.raises(lab.NotSimulated):
         lab.hunt(Forks, **CALM, keep_going=True)
+
+
+def test_a_replaced_class_does_not_break_checks_of_its_abstract_base():
+    class SimulatedFile(io.RawIOBase):
+        pass
+
+    switch = _class_switch("io:FileIO", io.FileIO, SimulatedFile)
+    assert issubclass(io.FileIO, switch)
+    assert not issubclass(type("Unrelated", (), {}), io.IOBase)
