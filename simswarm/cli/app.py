@@ -189,6 +189,7 @@ def run(words: Sequence[str]) -> int:
     first = global_flags_first(words)
     # set first, so that usage errors are printed in this format too
     state.format = _format(first)
+    state.saves_to_stdout = any(word.endswith(("/dev/stdout", "/dev/fd/1")) for word in words)
     if state.owns_process:
         _acknowledge(first)
     try:

@@ -38,6 +38,8 @@ class State:
         self.quiet = False
         self.verbose = False
         self.progress = True
+        self.saves_to_stdout = False
+        """True if an output file is stdout, which the text report must then leave alone."""
         self.answered = False
         """True if the one JSON object of this call has been written."""
         self.is_stdout_closed = False
@@ -98,7 +100,7 @@ def report_width() -> int | None:
 
 
 def _report_stream() -> TextIO:
-    return sys.stdout if state.format == "text" else sys.stderr
+    return sys.stdout if state.format == "text" and not state.saves_to_stdout else sys.stderr
 
 
 def warn(*lines: str) -> None:

@@ -123,7 +123,9 @@ def test_a_link_to_a_folder_that_the_user_names_is_followed(victim):
 @pytest.mark.slow
 def test_a_trace_can_go_to_stdout(victim):
     command = [sys.executable, "-m", "simswarm", "run", "tiny.yaml", "--trace", "/dev/stdout"]
-    assert subprocess.run(command, capture_output=True, check=True).stdout.startswith(b'{"t":')
+    done = subprocess.run(command, capture_output=True, check=True)
+    assert {line[:5] for line in done.stdout.splitlines()} == {b'{"t":'}
+    assert b"PASS" in done.stderr
 
 
 def test_a_named_pipe_needs_a_reader(tmp_path):

@@ -227,5 +227,5 @@ def test_the_recipe_for_dask_uses_loopback_or_tls():
 
 def test_a_missing_dask_is_reported_with_a_hint(monkeypatch):
     monkeypatch.setitem(sys.modules, "distributed", None)
-    with pytest.raises(FailedPrecondition, match=r"simswarm\[cluster\]"):
+    with pytest.raises(FailedPrecondition, match=r"needs the extra \[cluster\]"):
         open_workers("dask", "tcp://127.0.0.1:8786", None)
