@@ -16,12 +16,16 @@ from simswarm.swarm.model.specs import RestartCondition, RestartPolicy
 
 _PERIODIC = 10 * MINUTE
 """With such a restart delay, a service is a job that repeats."""
-_CHORE = re.compile("certonly|renew|import|load|dump|backup|restore|upgrade|once")
+_CHORE = re.compile(r"(?<![a-z])(certonly|renew|import|load|dump|backup|restore|upgrade|once)")
 """Words of commands that end, even if their service publishes a port."""
 _SERVER_COMMAND = re.compile(
-    r"(^|[\s/])(postgres|mysqld|mariadbd|mongod|etcd|memcached|nginx|httpd|haproxy|php-fpm"
-    r"|g?unicorn|uvicorn|uwsgi|daphne|puma|serve|(\w+-|run)?server(\.\w+)?|start)(\s|$)"
+    # These names count only as the program: in `createdb postgres`, one is an argument.
+    r"^(exec |\S*entrypoint\S* )*(\S*/)?"
+    r"(postgres|mysqld|mariadbd|mongod|etcd|memcached|nginx|httpd|haproxy|php-fpm)(\s|$)"
+    r"|(^|[\s/])(g?unicorn|uvicorn|uwsgi|daphne|puma|serve|(\w+-|run)?server(\.\w+)?|start)(\s|$)"
 )
+_EXITS = re.compile(r"(^|\s)--(initialize(-insecure)?|repair|(run-)?once|version)(\s|$)|nginx -t")
+"""Flags with which a server does one thing and exits."""
 
 
 def runs_server_command(service: KnownService) -> bool:
@@ -30,11 +34,13 @@ def runs_server_command(service: KnownService) -> bool:
     # In `migrate && gunicorn app`, the last command is the one that keeps running.
     script = " ".join((*container.command, *container.args)).strip("; \n")
     command = re.split(r"&&|[;\n]", script)[-1].strip()
+    if _EXITS.search(command):
+        return False
     if not command or command.startswith("-"):
         return True
     # Only the words before the first flag name the program: not so in `psql -U postgres`.
     program = re.sub(r"^\S*sh -\w*c ", "", command).partition(" -")[0]
-    return _SERVER_COMMAND.search(program) is not None
+    return _SERVER_COMMAND.search(program) is not None and not _CHORE.search(program)
 
 
 def may_run_once(
@@ -64,12 +70,15 @@ def may_run_once(
     if runs_server_command(service):
         has_health_check = health is not None and not health.is_off
         return not (is_exposed or is_called or has_server_image or has_health_check)
-    # An unknown command. A one-off command often inherits image, labels and health check from a
-    # YAML anchor, so those prove nothing here.
     container = service.spec.task.container
     command = " ".join((*container.command, *container.args))
-    is_chore = ONE_SHOT.search(command) or _CHORE.search(command)
-    return bool(is_chore) or not (service.ports or is_called)
+    if ONE_SHOT.search(command) or _CHORE.search(command) or _EXITS.search(command):
+        return True
+    # A one-off command often inherits image, health check and proxy labels from a YAML anchor.
+    has_own_labels = not any(
+        other is not service and other.spec.labels == service.spec.labels for other in services
+    )
+    return not (service.ports or is_called or (is_exposed and has_own_labels))
 
 
 def guess_why_it_ends(service: KnownService) -> str | None:

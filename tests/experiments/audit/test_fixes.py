@@ -15,6 +15,7 @@ from tests.experiments.audit.audited import HEALTH, subject_of
 CHECKS = ("broken-release", "deploy-loses-requests", "never-restarted", "single-replica")
 PORT = {"ports": ["80:80"]}
 HOST_PORT = {"ports": [{"target": 80, "published": 80, "mode": "host"}]}
+PROXIED = {"traefik.enable": "true"}
 VOLUME = {"volumes": ["data:/x"]}
 DB = {"image": "postgres:16", "volumes": ["data:/var/lib/postgresql/data"]}
 
@@ -70,15 +71,18 @@ def test_only_a_stateless_replica_that_fits_gets_a_second_task(
         app(),
         app() | {"command": "python manage.py loaddata prices.json"},
         app() | {"command": "./send-invoices", "healthcheck": HEALTH},
-        app(labels={"traefik.enable": "true"}) | {"entrypoint": "./send-invoices"},
+        app(labels=PROXIED) | {"entrypoint": "./send-invoices"},
         app() | {"image": "postgres:16", "command": "psql -U postgres -f prices.sql"},
         app() | PORT | {"command": "certonly --standalone"},
         app(restart_policy={"max_attempts": 1}),
         app() | VOLUME,
+        app() | DB | {"command": "vacuumdb postgres"},
+        app() | {"image": "mongo:7", "command": "mongod --repair", "volumes": ["data:/data/db"]},
     ],
 )
 def test_a_possible_one_off_command_is_not_changed(tmp_path, service):
     web = {"image": "web:1", "depends_on": ["app"], "ports": ["81:80"]}
+    web["deploy"] = {"labels": PROXIED}
     subject = subject_of(tmp_path, {"app": service, "web": web})
     assert propose(subject, (*CHECKS, "data-left-behind")).complete == {}
 
@@ -94,6 +98,7 @@ def test_a_possible_one_off_command_is_not_changed(tmp_path, service):
         (constrained("node.labels.zone == a"), False),
         (constrained("node.hostname == a", update_config={"order": "start-first"}), False),
         (constrained("node.hostname == a"), True),
+        (app(labels=PROXIED) | {"command": "node app.js --reload"}, True),
         (app() | PORT | {"volumes": ["./nginx.conf:/etc/nginx/nginx.conf"]}, True),
         (app() | PORT | {"command": "sh -c 'manage.py migrate && gunicorn shop'"}, True),
     ],
