@@ -11,11 +11,13 @@ if TYPE_CHECKING:
     from simswarm.experiments.testing.docker_swarm import DockerSwarm, SteeringFailed
     from simswarm.experiments.testing.drawn_faults import faults
     from simswarm.experiments.testing.machine import SwarmMachine
+    from simswarm.experiments.testing.profile import SETTINGS
     from simswarm.experiments.testing.recorded import RecordedCluster
     from simswarm.experiments.testing.strategies import scenarios, simulate
     from simswarm.runner.serve.api_faults import ToolRequest
 
 __all__ = [
+    "SETTINGS",
     "DockerSwarm",
     "RecordedCluster",
     "SteeringFailed",
@@ -27,6 +29,7 @@ __all__ = [
 ]
 
 _HOMES = {
+    "SETTINGS": "simswarm.experiments.testing.profile",
     "DockerSwarm": "simswarm.experiments.testing.docker_swarm",
     "SteeringFailed": "simswarm.experiments.testing.docker_swarm",
     "ToolRequest": "simswarm.runner.serve.api_faults",
@@ -48,6 +51,8 @@ def __getattr__(name: str) -> Any:
     from simswarm.extras import needed_by
 
     with needed_by("simswarm.testing"):
+        if name in ("SwarmMachine", "faults", "scenarios", "simulate"):
+            import_module(_HOMES["SETTINGS"])  # registers the hypothesis profile
         return getattr(import_module(home), name)
 
 

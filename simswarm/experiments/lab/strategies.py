@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from simswarm.experiments.hunt.raft.draw import draw_plan
-from simswarm.experiments.hunt.raft.plan import Plan
+from simswarm.experiments.hunt.raft.plan import Campaign, Plan
 from simswarm.experiments.lab.assumptions import Assumes, Clients
 from simswarm.experiments.lab.hosting import MAX_ELECTION_TIMEOUT
 from simswarm.experiments.lab.planning import PlanOptions, fit, tailored
@@ -13,6 +13,9 @@ from simswarm.extras import needed_by
 
 with needed_by("simswarm.lab.plans"):
     from hypothesis import strategies as st
+
+MAX_DRAWS = 4
+"""Attempts to draw a plan with a fault. A filter would fail for options that allow no fault."""
 
 
 @st.composite
@@ -39,4 +42,13 @@ def plans(
         assumes or Assumes(),
         clients or Clients(),
     )
-    return hunt_plans(profile).map(lambda plan: tailored(fit(plan, options), options))
+    return _plans_with_faults(profile, options)
+
+
+@st.composite
+def _plans_with_faults(draw: st.DrawFn, profile: str, options: PlanOptions) -> Plan:
+    for _ in range(MAX_DRAWS):
+        plan = tailored(fit(draw(hunt_plans(profile)), options), options)
+        if any(not isinstance(fault, Campaign) for fault in plan.faults):
+            break
+    return plan

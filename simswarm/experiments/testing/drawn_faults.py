@@ -7,6 +7,8 @@ Invariants:
     I1. Every fault is undone by `END`, except those of `faults.disk_loss`.
     I2. Faults may take the quorum away for a while, but never for ever: at most a minority of the
         managers loses its disk.
+    I3. An example has at least its minimum of faults, even after shrinking. An operator's commands
+        count only if no other kind is allowed.
 
 Source: swarm testing (Groce et al., 2012): the kinds of faults are drawn first.
 Not here: whole scenarios (`strategies.py`).
@@ -17,7 +19,9 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
+from itertools import chain
 
+from hypothesis import assume
 from hypothesis import strategies as st
 
 from simswarm.runner.faults.budget import Budget
@@ -43,6 +47,8 @@ SLOTS = 120
 SPANS: tuple[Duration, ...] = (2 * SECOND, 5 * SECOND, 12 * SECOND, 30 * SECOND)
 """Durations of faults: shorter and longer than an election takes (10 to 20 seconds)."""
 END: Instant = SLOTS * SLOT + max(SPANS)
+MAX_REDRAWS = 10
+"""An example is rejected if so many of its required faults have no target or exceed the budget."""
 _PERMANENT = (lost_disk, damaged_disk)
 
 
@@ -85,7 +91,12 @@ class Faults:
     all = (crash, pause, isolate, partition, link, slow, disk, clock, operate, disk_loss)
 
     def __call__(
-        self, nodes: Sequence[str], kinds: Sequence[Kind] = (), *, max_events: int = 8
+        self,
+        nodes: Sequence[str],
+        kinds: Sequence[Kind] = (),
+        *,
+        min_events: int = 1,
+        max_events: int = 8,
     ) -> st.SearchStrategy[list[EventData]]:
         """Return a strategy for lists of events, in order of time.
 
@@ -93,10 +104,11 @@ class Faults:
             nodes: The possible targets: `m1`, `w2`, … If a manager is among them, so is `leader`.
                 Noise on links may also hit all nodes.
             kinds: The kinds of faults; default: all but `operate` and `disk_loss`.
+            min_events: The minimum number of faults; 0 allows an empty list.
             max_events: The maximum number of faults; some consist of several events.
 
         Raises:
-            InvalidSpec: a node's name or a kind is wrong.
+            InvalidSpec: a node's name, a kind or a number of faults is wrong.
         """
         if not nodes or not all(re.fullmatch(r"[mw][1-9][0-9]*", name) for name in nodes):
             raise InvalidSpec(f"expected names of nodes such as ['m1', 'w2'], found {nodes!r}")
@@ -107,7 +119,8 @@ class Faults:
         scenario = load_data({"simswarm": 1, "cluster": cluster})
         spared = [one.name for one in scenario.cluster.machines if one.name not in nodes]
         chosen = checked(kinds) or default_kinds(operate=False, disk_loss=False)
-        return timed_events(scenario, chosen, max_events, spared)
+        check_event_counts(min_events, max_events, chosen)
+        return timed_events(scenario, chosen, max_events, spared, minimum=min_events)
 
 
 faults = Faults()
@@ -131,6 +144,25 @@ def checked(kinds: Sequence[Kind]) -> tuple[Kind, ...]:
     return tuple(kinds)
 
 
+def check_event_counts(min_events: int, max_events: int, kinds: Sequence[Kind]) -> None:
+    """Check that an example can have between `min_events` and `max_events` faults.
+
+    Raises:
+        InvalidSpec: a count is not a whole number from 0, or the minimum can't be reached.
+    """
+    for name, count in (("min_events", min_events), ("max_events", max_events)):
+        if not isinstance(count, int) or isinstance(count, bool) or count < 0:
+            raise InvalidSpec(f"{name}: expected a whole number from 0, found {count!r}")
+    hint = "min_events=0 allows examples without faults"
+    if min_events > max_events:
+        raise InvalidSpec(
+            f"min_events: expected at most max_events ({max_events}), found {min_events}; "
+            + ("raise max_events" if max_events else hint)
+        )
+    if min_events and not kinds:
+        raise InvalidSpec(f"faults: expected at least one kind, found none; {hint}")
+
+
 @st.composite
 def timed_events(
     draw: st.DrawFn,
@@ -138,31 +170,72 @@ def timed_events(
     kinds: Sequence[Kind],
     maximum: int,
     spared: Collection[str] = (),
+    *,
+    minimum: int = 0,
 ) -> list[EventData]:
-    """Draw up to `maximum` faults for a scenario's nodes and services, in order of time."""
+    """Draw `minimum` to `maximum` faults for a scenario's nodes and services, in order of time."""
     # each example leaves some kinds out, because one fault often hides another
     present = [kind for kind in kinds if draw(st.booleans())]
-    if not present:
-        return []
     managers = [name for name in scenario.cluster.manager_names if name not in spared]
     scope = Scope(scenario, len(managers), leader=True, spared=spared)
     budget = Budget(scenario, keep_quorum=False)
-    found: list[EventData] = []
-    for events in draw(st.lists(_fault(scope, kinds, present), max_size=maximum)):
-        if budget.spend(map(Event.model_validate, events)):
-            found += events
-    return sorted(found, key=lambda event: parse_duration(event["at"]))
+    counted = [kind for kind in kinds if kind != faults.operate] or kinds
+
+    def admit(events: Sequence[EventData]) -> bool:
+        has_effect = any(_can_take_effect(event, scenario) for event in events)
+        return has_effect and budget.spend(map(Event.model_validate, events))
+
+    found: list[list[EventData]] = []
+    missing = minimum
+    optional = st.lists(_optional_fault(scope, kinds, present), max_size=maximum)
+    for kind, events in draw(optional) if present else ():
+        if (kind in counted or len(found) + missing < maximum) and admit(events):
+            found.append(events)
+            if missing and kind in counted:
+                missing -= 1
+    # Required faults are added only now, so that shrinking can remove any fault but the cause.
+    dice, redraws = Dice(DrawnNumbers(draw)), 0
+    while missing:
+        assume(redraws < MAX_REDRAWS)
+        events = _draw_required_fault(dice, scope, counted)
+        if admit(events):
+            found.append(events)
+            missing -= 1
+        else:
+            redraws += 1
+    return sorted(chain.from_iterable(found), key=lambda event: parse_duration(event["at"]))
+
+
+def _can_take_effect(event: EventData, scenario: Scenario) -> bool:
+    """Return False for a network fault that has no node on its other side."""
+    nodes = len(scenario.cluster.machines)
+    if "partition" in event:
+        return len(event["partition"][0]) < nodes
+    return "link" not in event or nodes > 1
 
 
 @st.composite
-def _fault(
+def _optional_fault(
     draw: st.DrawFn, scope: Scope, kinds: Sequence[Kind], present: Sequence[Kind]
-) -> list[EventData]:
+) -> tuple[Kind, list[EventData]]:
     dice = Dice(DrawnNumbers(draw))
     is_kept = dice.number(0, 7) > 0  # lowering one number is the easiest step of shrinking
-    slot = TimeSlot(dice.number(0, SLOTS) * SLOT, dice.choice(SPANS))
+    slot = _draw_slot(dice)
     # the next kind that is present: so the fault stays the same when shrinking drops other kinds
     first = dice.number(0, len(kinds) - 1)
     kind = next(kind for kind in (*kinds[first:], *kinds) if kind in present)
     events = dice.choice(kind.forms)(dice, scope, slot)
-    return events if is_kept else []
+    return kind, events if is_kept else []
+
+
+def _draw_required_fault(dice: Dice, scope: Scope, kinds: Sequence[Kind]) -> list[EventData]:
+    """Draw a fault; if its form has no target in the scenario, try the other forms of its kind."""
+    slot, forms = _draw_slot(dice), dice.choice(kinds).forms
+    for form in (dice.choice(forms), *forms):
+        if events := form(dice, scope, slot):
+            return events
+    return []
+
+
+def _draw_slot(dice: Dice) -> TimeSlot:
+    return TimeSlot(dice.number(0, SLOTS) * SLOT, dice.choice(SPANS))

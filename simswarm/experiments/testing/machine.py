@@ -12,7 +12,8 @@ undone, and the swarm must converge within `settle`. A failed run is printed as 
 `simswarm run` reproduces.
 
 Subclasses can add and override rules (`crash = None` removes one), or restrict them by
-preconditions. The simplest run has no events.
+preconditions. If no rule has injected a fault, the run ends with the crash of one node, unless the
+subclass has replaced or removed the rule `crash`.
 
 Invariants:
     I1. The machine depends only on the choices of hypothesis, so with `derandomize` every run is
@@ -24,8 +25,9 @@ Not here: whole scenarios generated at once (`strategies.py`).
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any, ClassVar
 
@@ -46,6 +48,7 @@ SERVICES = ("web", "api")
 CONTINUE_FLAGS = "--update-failure-action continue --rollback-failure-action continue"
 """These services continue updates that fail, so that no operator has to act."""
 DURATIONS = ("1s", "5s", "15s", "60s")
+FAULT_ACTIONS = ("crash", "pause", "partition", "link", "slow", "disk", "clock")
 MAX_REPORTED = 5
 """Maximum number of violations in a message."""
 _INDEX = st.integers(0, 98)
@@ -85,6 +88,9 @@ class SwarmMachine(RuleBasedStateMachine):
         """The reason why the swarm has not converged; empty if it has."""
         self._changed: dict[str, None] = {}
         """The services that rules have scaled, updated or rolled back."""
+        self._has_fault = False
+        self._check_again: Callable[[], None] | None = None
+        """Repeats hypothesis's last check of the invariants; None if the machine is run by hand."""
         self._outer_error = sys.exception()
 
     @initialize(seed=st.integers(0, (1 << 16) - 1))
@@ -111,6 +117,7 @@ class SwarmMachine(RuleBasedStateMachine):
 
     def do(self, **action: Any) -> None:
         """Execute an event of a scenario: `self.do(crash="m1")`."""
+        self._has_fault |= any(name in action for name in FAULT_ACTIONS)
         with self._reproducible():
             self.swarm.act(**action)
 
@@ -248,6 +255,7 @@ class SwarmMachine(RuleBasedStateMachine):
 
     def check_invariants(self, *args: Any) -> None:
         """Check all invariants, including those of subclasses."""
+        self._check_again = partial(self.check_invariants, *args)
         with self._reproducible():
             super().check_invariants(*args)
 
@@ -257,6 +265,7 @@ class SwarmMachine(RuleBasedStateMachine):
         has_failed = sys.exception() is not self._outer_error
         if has_failed or not hasattr(self, "swarm") or self.swarm.violations:
             return
+        self._ensure_fault()
         if self.is_cut:
             self.do(heal="all")
         if self.paused:
@@ -269,6 +278,15 @@ class SwarmMachine(RuleBasedStateMachine):
         if self.stack is not None:
             self._restore_stack()
         self._require_convergence("of healing")
+
+    def _ensure_fault(self) -> None:
+        """Crash a node if no rule has injected a fault, as happens in a third of all runs."""
+        may_crash = type(self).crash is SwarmMachine.crash
+        if may_crash and not self._has_fault and self._check_again is not None:
+            self.crash(which=self.swarm.seed, lose="unsynced")
+            with self._reproducible():
+                self.swarm.advance("15s")
+            self._check_again()
 
     def _restore_stack(self) -> None:
         """Undo the changes to the stack's services, whose replicas may not fit the nodes."""

@@ -23,6 +23,7 @@ import shlex
 import sys
 from collections.abc import Callable, Generator, Iterator
 from contextlib import closing
+from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -74,9 +75,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_configure(config: pytest.Config) -> None:
-    """Register the marker."""
+    """Register the marker, and the profile before hypothesis's plugin loads it."""
     config.addinivalue_line("markers", MARKER)
+    if config.getoption("hypothesis_profile", None) == "simswarm":
+        import_module("simswarm.experiments.testing.profile")
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:

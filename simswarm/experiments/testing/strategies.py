@@ -21,7 +21,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 
 from simswarm.experiments.api import run
@@ -31,6 +30,7 @@ from simswarm.experiments.testing.drawn_faults import (
     END,
     DrawnNumbers,
     Kind,
+    check_event_counts,
     checked,
     default_kinds,
     timed_events,
@@ -58,9 +58,6 @@ from simswarm.swarm.model.specs import Global
 
 MAX_OPERATIONS = 4
 ZONES = ("a", "b", "c")
-settings.register_profile(
-    "simswarm", deadline=None, print_blob=True, suppress_health_check=[HealthCheck.too_slow]
-)
 
 
 class Drawn:
@@ -96,6 +93,7 @@ class _Space:
     managers: tuple[int, ...]
     workers: tuple[int, ...]
     kinds: tuple[Kind, ...]
+    min_events: int
     max_events: int
     max_services: int
     operations: bool
@@ -111,6 +109,7 @@ def scenarios(
     managers: int | Sequence[int] = 3,
     workers: int | Sequence[int] = 2,
     faults: Sequence[Kind] | None = None,
+    min_events: int = 1,
     max_events: int = 8,
     max_services: int = 2,
     operations: bool = True,
@@ -127,6 +126,8 @@ def scenarios(
         workers: The number of workers, or a list to choose from.
         faults: The possible kinds of faults: `faults.crash`, … Default: all, but `operate` only
             with `operations`, and `disk_loss` only without `stack`.
+        min_events: The minimum number of faults; 0 allows scenarios without any. An operator's
+            commands count only if `faults.operate` is the only kind.
         max_events: The maximum number of faults; some consist of several events.
         max_services: The maximum number of generated services.
         operations: True to scale and update services and to drain nodes meanwhile.
@@ -140,11 +141,12 @@ def scenarios(
 
     Raises:
         ScenarioError: the stack or a setting is wrong.
-        InvalidSpec: `faults` isn't a list of kinds.
+        InvalidSpec: `faults` isn't a list of kinds, or `min_events` or `max_events` is wrong.
     """
     managers, workers = ((n,) if isinstance(n, int) else tuple(n) for n in (managers, workers))
     if faults is None:
         faults = default_kinds(operate=operations, disk_loss=stack is None)
+    check_event_counts(min_events, max_events, faults)
     own = {"stack": stack_setting(stack), "env": env, "images": images}
     own = {key: value for key, value in own.items() if value is not None}
     smallest = {"managers": min(managers), "workers": min(workers), **(cluster or {})}
@@ -157,6 +159,7 @@ def scenarios(
         managers=managers,
         workers=workers,
         kinds=checked(faults),
+        min_events=min_events,
         max_events=max_events,
         max_services=max_services if stack is None else 0,
         operations=operations,
@@ -183,7 +186,7 @@ def _scenarios(draw: st.DrawFn, space: _Space) -> Drawn:
     if services := draw(generated_services(space.max_services)):
         parts["stack"] = {"services": services}
     calm = load_data({"simswarm": 1, **parts})
-    events = draw(timed_events(calm, space.kinds, space.max_events))
+    events = draw(timed_events(calm, space.kinds, space.max_events, minimum=space.min_events))
     if space.operations and "stack" in space.given:
         changes = Kind("operations", (rescale, force_update, drain_node))
         events += draw(timed_events(calm, [changes], MAX_OPERATIONS))

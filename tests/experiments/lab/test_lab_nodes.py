@@ -341,3 +341,15 @@ def test_a_hunt_takes_seeds_and_an_election_timeout():
         lab.hunt(Alone, members=1, seeds=1, max_election_timeout=3)
     with pytest.raises(InvalidSpec, match="violated nothing"):
         lab.shrink(Alone, CALM, lab.play(Alone, lab.Plan(members=1, fault_phase=100)))
+
+
+def test_nearly_all_drawn_plans_have_a_fault():
+    has_fault = []
+
+    @given(lab.plans(members=1, profile="process"))
+    @settings(max_examples=40, derandomize=True)
+    def collect(plan):
+        has_fault.append(bool(plan.faults))
+
+    collect()
+    assert sum(has_fault) >= 34

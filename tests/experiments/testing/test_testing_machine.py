@@ -185,3 +185,17 @@ def test_a_stack_gets_its_replicas_back_at_the_end():
 @pytest.mark.slow
 def test_a_correct_swarm_passes_with_a_stack():
     run_state_machine_as_test(Shop, settings=settings(QUICK, max_examples=15))
+
+
+def test_a_run_without_a_fault_ends_with_a_crash_unless_that_rule_is_removed():
+    class Fragile(Tiny):
+        @invariant()
+        def nothing_is_down(self):
+            assert not self.down
+
+    class Gentle(Fragile):
+        crash = None
+
+    only_formation = settings(QUICK, max_examples=1, stateful_step_count=1)
+    assert "crash" in failure(Fragile, only_formation)[1]
+    run_state_machine_as_test(Gentle, settings=only_formation)

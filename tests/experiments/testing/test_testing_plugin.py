@@ -99,7 +99,7 @@ SEARCH = settings(
 @SEARCH
 def test_calm(scenario):
     simulate(scenario)
-    assert not scenario.events, "something happened"
+    assert len(scenario.events) == 1, "something happened"
 
 class Mine(SwarmMachine):
     managers, workers = 1, 0

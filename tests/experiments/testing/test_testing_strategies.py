@@ -11,12 +11,13 @@ from hypothesis import strategies as st
 from hypothesis.errors import NoSuchExample
 
 import simswarm
+from simswarm.experiments.testing.machine import FAULT_ACTIONS
 from simswarm.experiments.testing.workload import final_commands, without_endless_updates
 from simswarm.runner.faults.dice import Dice
 from simswarm.runner.faults.forms import FORMS
 from simswarm.swarm.base.errors import InvalidSpec, ScenarioError
 from simswarm.swarm.raft.raft import Raft
-from simswarm.testing import faults, scenarios, simulate
+from simswarm.testing import SETTINGS, faults, scenarios, simulate
 
 QUIET = settings(
     database=None,
@@ -55,8 +56,8 @@ def test_the_text_of_a_generated_scenario_is_complete(data):
 
 
 @pytest.mark.slow
-def test_the_simplest_scenario_has_no_events():
-    smallest = find(scenarios(managers=[3, 5]), lambda _: True, settings=QUIET)
+def test_without_a_minimum_the_simplest_scenario_has_no_events():
+    smallest = find(scenarios(managers=[3, 5], min_events=0), lambda _: True, settings=QUIET)
     assert smallest.events == []
     assert smallest.parts["cluster"] == {"managers": 3, "workers": 2}
     assert "stack" not in smallest.parts
@@ -218,7 +219,7 @@ def test_faults_alone_are_lists_of_events(events):
 @pytest.mark.slow
 def test_a_violated_invariant_fails_the_simulation(monkeypatch):
     monkeypatch.setattr(Raft, "send_durable", Raft.send)
-    calm = find(scenarios(), lambda _: True, settings=QUIET)
+    calm = find(scenarios(min_events=0), lambda _: True, settings=QUIET)
     with pytest.raises(AssertionError, match="durable before acknowledged"):
         simulate(calm)
     assert simulate(calm, check=False).verdict == "fail"
@@ -229,3 +230,28 @@ def test_a_failed_expectation_is_described():
     with pytest.raises(AssertionError, match="verdict: fail"):
         simulate(text)
     assert simulate(text, seed=4, check=False).seed == 4
+
+
+@given(scenarios(managers=[1, 3], workers=[0, 2], settle=None), faults(["m1", "w1"]))
+@settings(UNSHRUNK, max_examples=20)
+def test_every_example_has_a_fault_by_default(scenario, events):
+    for drawn in (scenario.events, events):
+        assert any(action in event for event in drawn for action in FAULT_ACTIONS)
+
+
+@given(faults(["m1", "w1"], [faults.operate, faults.isolate], min_events=3, max_events=3))
+@settings(UNSHRUNK, max_examples=30)
+def test_commands_and_partitions_that_cut_nothing_do_not_count_as_faults(events):
+    assert [len(event["partition"][0]) for event in events] == [1, 1, 1]
+
+
+@pytest.mark.parametrize("strategy", [scenarios, partial(faults, ["m1"])])
+@pytest.mark.parametrize("minimum", [-1, 1.5, "1", 9])
+def test_a_wrong_minimum_is_refused(strategy, minimum):
+    with pytest.raises(InvalidSpec, match="min_events: expected"):
+        strategy(min_events=minimum)
+
+
+def test_the_settings_and_the_profile_skip_only_the_explain_phase():
+    for chosen in (SETTINGS, settings.get_profile("simswarm")):
+        assert set(Phase) - set(chosen.phases) == {Phase.explain}
