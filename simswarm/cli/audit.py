@@ -33,6 +33,7 @@ from simswarm.cli.state import (
     report_width,
     say,
     state,
+    warn,
 )
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
 from simswarm.cli.variables import ENV, ENV_FILE, variable_settings, without_secrets
@@ -128,7 +129,7 @@ def audit(
     warn_of_files(subject.warnings)
     with (
         sigterm_interrupts(),
-        open_workers(executor, scheduler, workers, fork=state.owns_process) as pool,
+        open_workers(executor, scheduler, workers, fork=state.owns_process, notify=warn) as pool,
     ):
         with counted_runs() as progress:
             report = Auditor(pool, progress).audit(subject, old)

@@ -29,7 +29,7 @@ from simswarm.cli.exits import (
 from simswarm.cli.progress import activity, time_left
 from simswarm.cli.run import duration_option, overrides
 from simswarm.cli.show import warn_of_files
-from simswarm.cli.state import put_detail, put_json, put_text, say, state
+from simswarm.cli.state import put_detail, put_json, put_text, say, state, warn
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.userfiles import check_outputs, make_subfolder
@@ -304,7 +304,9 @@ def _search(
     with sigterm_interrupts():
         try:
             if not search.is_over and not (search.totals.failed and not search.keep_going):
-                pool = open_workers(executor, scheduler, workers, fork=state.owns_process)
+                pool = open_workers(
+                    executor, scheduler, workers, fork=state.owns_process, notify=warn
+                )
                 waits = False
                 try:
                     with _progress(search) as add:

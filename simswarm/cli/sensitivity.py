@@ -10,7 +10,7 @@ import typer
 from simswarm.cli.exits import guarded
 from simswarm.cli.progress import counted_runs
 from simswarm.cli.run import FILE, SET, overrides, repeat_arguments
-from simswarm.cli.state import put_result, put_text, say, state
+from simswarm.cli.state import put_result, put_text, say, state, warn
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER, failure_json, read_seeds, show_failures
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.swarm.base.words import plural
@@ -46,7 +46,7 @@ def sensitivity(
     require_swarm(scenario)
     chosen = read_seeds(seeds) or []
     with (
-        open_workers(executor, scheduler, workers, fork=state.owns_process) as pool,
+        open_workers(executor, scheduler, workers, fork=state.owns_process, notify=warn) as pool,
         counted_runs() as on_run,
     ):
         analysis = Sensitivity(scenario, chosen, pool, on_run)

@@ -16,7 +16,7 @@ from simswarm.cli.latest import remember_sweep
 from simswarm.cli.progress import counted_runs
 from simswarm.cli.run import FILE, SET, overrides, repeat_arguments
 from simswarm.cli.show import run_command, warn_of_files
-from simswarm.cli.state import put_detail, put_json, put_text, say, state
+from simswarm.cli.state import put_detail, put_json, put_text, say, state, warn
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.swarm.base.words import plural
 
@@ -73,7 +73,9 @@ def sweep(
         try:
             if running.left:
                 with (
-                    open_workers(executor, scheduler, workers, fork=state.owns_process) as pool,
+                    open_workers(
+                        executor, scheduler, workers, fork=state.owns_process, notify=warn
+                    ) as pool,
                     _progress(running) as add,
                 ):
                     running.run(pool, pool.count, add, remote=pool.remote)

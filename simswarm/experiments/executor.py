@@ -23,6 +23,7 @@ import os
 import signal
 import sys
 import threading
+import warnings
 from collections.abc import Callable
 from concurrent.futures import BrokenExecutor, CancelledError, Executor, Future, ProcessPoolExecutor
 from multiprocessing.connection import wait
@@ -31,6 +32,7 @@ from types import ModuleType, TracebackType
 from typing import Any, TypeVar
 
 from simswarm import __version__
+from simswarm.experiments.dask_jobs import DaskExecutor, WorkersLost
 from simswarm.extras import needed_by
 from simswarm.interpreter import safe_multiprocessing
 from simswarm.runner.results.result import ENGINE
@@ -117,33 +119,28 @@ class _Cluster(Workers):
 
     remote = True
 
-    def __init__(self, client: Any, count: int) -> None:
-        # `pure=True` would let Dask reuse the result of an equal job
-        super().__init__(client.get_executor(pure=False), count)
-        self._client = client
 
-    def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
-        """Disconnect from the cluster, which keeps running."""
-        # without waiting, Dask cancels the jobs that haven't started
-        self._inner.shutdown(wait=wait)
-        self._client.close()
-
-
-def result_of(future: Future[T]) -> T:
+def result_of(future: Future[T], *, resumable: bool = False) -> T:
     """Return the result of a job.
 
+    Args:
+        future: The job.
+        resumable: True if the caller keeps finished runs in a journal; the error then says so.
+
     Raises:
-        FailedPrecondition: its worker is gone.
+        WorkersLost: its worker or the scheduler is gone.
     """
+    hint = "; finished runs are kept, and the same command continues" if resumable else ""
     try:
         return future.result()
+    except WorkersLost as error:
+        raise WorkersLost(error.message + hint) from None
     except Exception as error:
         gone = isinstance(error, BrokenExecutor | CancelledError)
         if not gone and type(error).__name__ not in _WORKER_LOST:
             raise
         why = f"{type(error).__name__}: {error}".removesuffix(": ")
-        message = f"a worker is gone ({why}): finished runs are kept; the same command continues"
-        raise FailedPrecondition(message) from error
+        raise WorkersLost(f"a worker is gone ({why}){hint}") from error
 
 
 _WORKER_LOST = ("KilledWorker", "CommClosedError", "FutureCancelledError")
@@ -166,7 +163,12 @@ def _run_in_worker(
 
 
 def open_workers(
-    kind: str, scheduler: str | None, count: int | None, *, fork: bool = False
+    kind: str,
+    scheduler: str | None,
+    count: int | None,
+    *,
+    fork: bool = False,
+    notify: Callable[[str], None] = warnings.warn,
 ) -> Workers:
     """Start or connect to workers.
 
@@ -175,6 +177,7 @@ def open_workers(
         scheduler: the address of a Dask scheduler.
         count: the number of local processes; default: one per core.
         fork: see `process_pool`.
+        notify: called with a message when a cluster has lost its last worker.
 
     Raises:
         FailedPrecondition: no workers are available; the message says what to do.
@@ -187,7 +190,7 @@ def open_workers(
         return process_pool(count, fork=fork)
     if scheduler is None:
         raise FailedPrecondition("--executor dask needs --scheduler, such as tcp://127.0.0.1:8786")
-    return dask_cluster(scheduler)
+    return dask_cluster(scheduler, notify)
 
 
 # ── this machine ─────────────────────────────────────────────────────────────────────────────
@@ -243,7 +246,7 @@ _LOOPBACK = "--host 127.0.0.1 --dashboard-address 127.0.0.1:0"
 """By default Dask listens on all addresses, and it runs the code of whoever connects."""
 
 
-def dask_cluster(scheduler: str) -> Workers:
+def dask_cluster(scheduler: str, notify: Callable[[str], None] = warnings.warn) -> Workers:
     """Connect to a Dask scheduler and return its workers.
 
     Raises:
@@ -265,7 +268,7 @@ def dask_cluster(scheduler: str) -> Workers:
     except BaseException:
         client.close()
         raise
-    return _Cluster(client, count)
+    return _Cluster(DaskExecutor(client, notify), count)
 
 
 def _check_workers(client: Any, scheduler: str) -> int:

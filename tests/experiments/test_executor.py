@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import logging
 import os
 import shutil
 import socket
@@ -17,8 +18,8 @@ import pytest
 
 import simswarm
 from simswarm.cli.app import run
-from simswarm.experiments import executor
-from simswarm.experiments.executor import Workers, identity, open_workers
+from simswarm.experiments import dask_jobs, executor
+from simswarm.experiments.executor import Workers, identity, open_workers, result_of
 from simswarm.experiments.sweep.sweep import Sweep, plan
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.shipped import find_scenario
@@ -135,19 +136,40 @@ def test_the_command_line_hunts_on_a_cluster(cluster, tmp_path, capsys, monkeypa
 
 
 @pytest.mark.slow
-def test_finished_runs_are_kept_when_a_dask_scheduler_dies(tmp_path):
+def test_finished_runs_are_kept_when_a_dask_scheduler_dies(tmp_path, caplog, monkeypatch):
     pytest.importorskip("distributed")
     cluster = Cluster(tmp_path)
     try:
         cluster.worker()
         cluster.wait_for(1)
+        monkeypatch.setattr(logging.getLogger("distributed"), "propagate", True)
         sweep = small_sweep(tmp_path / "far")
         with (
-            pytest.raises(FailedPrecondition, match="the same command continues"),
+            pytest.raises(FailedPrecondition, match=r"lost the connection .* command continues"),
             open_workers("dask", cluster.address, None) as workers,
         ):
             sweep.run(workers, 1, lambda _: cluster.processes[0].kill(), remote=True)
         assert 0 < len(small_sweep(tmp_path / "far").rows) < 8
+        assert [record for record in caplog.records if record.exc_info] == []
+    finally:
+        cluster.close()
+
+
+@pytest.mark.slow
+def test_jobs_fail_after_a_warning_when_the_last_dask_worker_dies(tmp_path, monkeypatch):
+    pytest.importorskip("distributed")
+    monkeypatch.setattr(dask_jobs, "NO_WORKER_SECONDS", 0.1)
+    cluster, messages = Cluster(tmp_path), []
+    try:
+        cluster.worker()
+        cluster.wait_for(1)
+        with open_workers("dask", cluster.address, None, notify=messages.append) as workers:
+            job = workers.submit(time.sleep, 60)
+            cluster.processes[1].kill()
+            with pytest.raises(FailedPrecondition, match=r"no workers left: .* `dask worker`$"):
+                result_of(job)
+        (message,) = messages
+        assert "waiting 0.1 s for a new worker" in message
     finally:
         cluster.close()
 

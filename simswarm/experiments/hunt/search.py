@@ -210,7 +210,8 @@ class Search:
             # wake up regularly to handle signals and to check the time budget
             finished, _ = wait(running, timeout=POLL_SECONDS, return_when=FIRST_COMPLETED)
             for future in [future for future in running if future in finished]:
-                self.done.add(running.pop(future), executor.result_of(future))
+                totals = executor.result_of(future, resumable=self.folder is not None)
+                self.done.add(running.pop(future), totals)
             if on_totals is not None:
                 on_totals(self.totals)
             is_out_of_time = self.budget is not None and time.monotonic() - began > self.budget

@@ -241,7 +241,7 @@ class Sweep:
                 return
             finished, _ = wait(running, return_when=FIRST_COMPLETED)
             for future in [future for future in running if future in finished]:
-                job, rows = running.pop(future), result_of(future)
+                job, rows = running.pop(future), result_of(future, resumable=self.saves)
                 if self.saves:
                     self._journal.add(rows)
                 self.rows += rows
