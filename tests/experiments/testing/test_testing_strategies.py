@@ -108,7 +108,9 @@ def test_a_failure_among_all_kinds_shrinks_to_its_cause():
         return any(event.get("disk", {}).get("full") for event in scenario.events)
 
     smallest = find(scenarios(settle=None), has_a_full_disk, settings=QUIET)
-    assert smallest.events == [{"at": "0s", "disk": {"target": "m1", "full": True}, "for": "2s"}]
+    assert smallest.events == [
+        {"at": "0s", "disk": {"target": "m1", "full": True}, "for": "2s", "may_fail": True}
+    ]
     assert "stack" not in smallest.parts
 
 
