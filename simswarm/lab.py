@@ -12,7 +12,7 @@ print(lab.hunt(MyNode, members=3, seeds=200))
 import importlib
 from typing import TYPE_CHECKING, Any
 
-from simswarm.experiments.hunt.raft.kv_state_machine import Command as Command
+from simswarm.experiments.hunt.register_commands import Command as Command
 from simswarm.experiments.lab.registers import Registers as Registers
 from simswarm.experiments.lab.vocabulary import Answer as Answer
 from simswarm.experiments.lab.vocabulary import Effect as Effect

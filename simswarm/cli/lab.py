@@ -229,6 +229,7 @@ def grade(
             raise InvalidUsage(f"no grade, because the hand-in isn't isolated: {exposed}\n{hint}")
         if exposed:
             say(f"  note  the hand-in isn't isolated: {exposed}", style="yellow")
+            say("  note  it can read any file, including a ready-made Raft", style="yellow")
         if not salt:
             say("  note  without --salt, students can work out the seeds", style="yellow")
         with sandbox.program(isolated=not exposed) as node, activity("grading") as progress:

@@ -21,7 +21,7 @@ STARTS_PYTHON = re.compile(
 EXCEPTIONS = {
     "cli/about.py": ["sys.executable"],  # prints the path
     "extras.py": ["sys.executable"] * 3,  # prints an install command
-    "experiments/lab/grading/sandbox.py": ["sys.executable"],  # finds the installation
+    "experiments/lab/grading/software.py": ["sys.executable"],  # finds the installation
     "worlds/live/guest/stand_in_image.py": ["sys.executable"],  # copies the binary
 }
 POOL = """

@@ -29,7 +29,7 @@ OTHER_WRITERS = {
     "runner/live/keeper.py": ({"os.open"}, "os.devnull"),
     "runner/results/bundle.py": ({"open"}, "a part of a zip file"),
     "experiments/lab/grading/sandbox.py": (
-        {"mkdir", "chmod", "shutil.copytree", "shutil.copyfile"},
+        {"mkdir", "chmod", "symlink_to", "shutil.copytree", "shutil.copyfile"},
         "fills a new temporary folder",
     ),
     "experiments/lab/grading/launcher.py": (

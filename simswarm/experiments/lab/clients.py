@@ -18,8 +18,9 @@ from collections import deque
 from typing import NamedTuple
 
 from simswarm.experiments.hunt.raft.clients import Client, Clients
-from simswarm.experiments.hunt.raft.kv_state_machine import CAS, OPS, READ, Command, Done
+from simswarm.experiments.hunt.raft.kv_state_machine import CAS, OPS, READ, Done
 from simswarm.experiments.hunt.raft.plan import Plan
+from simswarm.experiments.hunt.register_commands import Command
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND
 from simswarm.swarm.base.values import replace

@@ -14,7 +14,7 @@ from typing import Annotated, Any
 import msgspec
 from msgspec import Meta, Struct
 
-from simswarm.experiments.hunt.raft.kv_state_machine import Output
+from simswarm.experiments.hunt.register_commands import Output
 from simswarm.experiments.lab.vocabulary import (
     LOG,
     Answer,

@@ -16,9 +16,10 @@ from random import Random
 from typing import Any, NamedTuple
 
 from simswarm.check.history import Operation
-from simswarm.experiments.hunt.raft.kv_state_machine import CAS, READ, Command
+from simswarm.experiments.hunt.raft.kv_state_machine import CAS, READ
 from simswarm.experiments.hunt.raft.plan import Plan
 from simswarm.experiments.hunt.raft.run import Outcome
+from simswarm.experiments.hunt.register_commands import Command
 from simswarm.experiments.lab.clients import ID_STEP
 from simswarm.experiments.lab.hosting import HostedNode
 from simswarm.experiments.lab.messages import (

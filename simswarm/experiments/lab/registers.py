@@ -6,12 +6,12 @@ command is answered from the client's session and changes nothing.
 Invariants:
     I1. `apply` depends on the commands applied before and on nothing else.
 
-Not here: commands (`experiments/hunt/raft/kv_state_machine.py`).
+Not here: commands (`experiments/hunt/register_commands.py`).
 """
 
 from __future__ import annotations
 
-from simswarm.experiments.hunt.raft.kv_state_machine import Command, Output, decode_command, execute
+from simswarm.experiments.hunt.register_commands import Command, Output, decode_command, execute
 
 
 class Registers:

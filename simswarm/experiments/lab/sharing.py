@@ -19,9 +19,9 @@ from simswarm.experiments.hunt.raft.kv_state_machine import (
     WRITE,
     Done,
     decode_answer,
-    decode_command,
     entry_data,
 )
+from simswarm.experiments.hunt.register_commands import decode_command
 from simswarm.swarm.base.effects import Call, Deliver, Effect, Input, Reply, Write
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.worlds.sim.driver import Host

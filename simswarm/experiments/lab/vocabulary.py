@@ -19,7 +19,7 @@ from collections.abc import Callable, Mapping, Sequence
 from random import Random
 from typing import Any, NamedTuple, Protocol
 
-from simswarm.experiments.hunt.raft.kv_state_machine import Command, Output, decode_command
+from simswarm.experiments.hunt.register_commands import Command, Output, decode_command
 from simswarm.swarm.base.values import Value
 
 LOG = "log"

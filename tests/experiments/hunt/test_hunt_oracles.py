@@ -17,7 +17,7 @@ from simswarm.experiments.hunt.raft import watchdog as watchdog_module
 from simswarm.experiments.hunt.raft.clients import Clients
 from simswarm.experiments.hunt.raft.draw import plan_of
 from simswarm.experiments.hunt.raft.found import Checks, InvariantViolated, violated
-from simswarm.experiments.hunt.raft.kv_state_machine import Command, Done, KVStateMachine, stamped
+from simswarm.experiments.hunt.raft.kv_state_machine import Done, KVStateMachine, stamped
 from simswarm.experiments.hunt.raft.node import HuntNode
 from simswarm.experiments.hunt.raft.oracles import Oracles
 from simswarm.experiments.hunt.raft.plan import (
@@ -35,6 +35,7 @@ from simswarm.experiments.hunt.raft.plan import (
 from simswarm.experiments.hunt.raft.reference import Reference
 from simswarm.experiments.hunt.raft.run import HELD, play
 from simswarm.experiments.hunt.raft.watchdog import watchdog
+from simswarm.experiments.hunt.register_commands import Command
 from simswarm.experiments.hunt.result import HuntRun
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.effects import SetTimer

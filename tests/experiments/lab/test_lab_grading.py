@@ -15,6 +15,7 @@ import subprocess
 import sys
 import tempfile
 from contextlib import suppress
+from importlib.util import find_spec
 from pathlib import Path
 from textwrap import dedent
 
@@ -23,7 +24,7 @@ import pytest
 from simswarm import lab
 from simswarm.cli.app import run
 from simswarm.experiments.lab import child, hangs, programs
-from simswarm.experiments.lab.grading import grader
+from simswarm.experiments.lab.grading import grader, software
 from simswarm.experiments.lab.grading.sandbox import HOST, HandIn, Sandbox
 from simswarm.experiments.lab.grading.stages import Stage, read_stages
 from simswarm.experiments.lab.planning import PlanOptions, plan_for_seed
@@ -343,6 +344,55 @@ def test_a_hand_in_reaches_nothing_outside_its_sandbox(isolation, grade, tmp_pat
             source += f"try:\n    {attempt}\n" + dedent(refused).format(attempt)
         code, results = grade(source, trust=False)
     assert code == 0, results["tests"][0]["output"]
+
+
+@pytest.mark.parametrize("handin", ["mine.py:Node", ".:mine.Node"], ids=["isolated", "trusted"])
+def test_importing_a_ready_made_raft_gets_no_points_and_a_reason(grade, capsys, handin):
+    source = """
+from importlib import import_module
+from simswarm import lab
+
+for name in ("simswarm.raft", "simswarm.swarm.raft", "simswarm.swarm.raftmember", "pysyncobj",
+             "simswarm.experiments.hunt.raft.node", "tools.benchmarks.lab_raft"):
+    try:
+        raise AssertionError(import_module(name))
+    except ModuleNotFoundError:
+        pass
+Node = lab.glued(lab.VERSIONS["ada-corrected"])
+"""
+    code, results = grade(source, handin=handin)
+    assert (code, results["score"]) == (1, 0)
+    assert "lab.students" in results["tests"][0]["output"]
+    assert "ready-made" in capsys.readouterr().out
+
+
+def test_the_sandbox_has_no_files_of_a_raft(isolation, grade):
+    origins = [find_spec(name).origin for name in ("pysyncobj", "simswarm.raft", lab_raft.__name__)]
+    origins += [origin.replace("/lib/", "/lib64/") for origin in origins]
+    source = f"""
+import pathlib, sys
+assert not [path for path in {origins} if pathlib.Path(path).exists()]
+assert not list(pathlib.Path(lab.__file__).parent.rglob("*raft*"))
+assert not [name for name in sys.modules if "raft" in name]
+"""
+    code, results = grade(SERVICE + source, trust=False)
+    assert code == 0, results["tests"][0]["output"]
+
+
+def test_packages_and_clones_are_hidden_under_every_name_but_python_is_not(tmp_path, monkeypatch):
+    hidden = ["other/lib/python3/dist-packages/a.py", "libraft.so.2", "simswarm-0.1.0.whl"]
+    hidden += ["clone/pyproject.toml", "clone/simswarm/a.py", "clone/.git/pack"]
+    hidden += ["clone/.venv/lib/site-packages/a.py"]
+    needed = ["clone/.venv/bin/python", "draft.txt", "libc.so"]
+    for name in (*hidden, *needed):
+        (tmp_path / "lib" / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / "lib" / name).touch()
+    (tmp_path / "lib64").symlink_to("lib")
+    monkeypatch.setattr(sys, "prefix", str(tmp_path / "lib/clone/.venv"))
+    for root in (tmp_path / "lib", tmp_path / "lib64"):
+        covers = software.find_hidden_paths([root])
+        for name in (*hidden, *needed):
+            assert any(map((root / name).is_relative_to, covers)) is (name in hidden), name
 
 
 def test_a_hand_in_gets_no_memory_that_escapes_its_limit(isolation, grade):

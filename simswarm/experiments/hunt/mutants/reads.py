@@ -11,13 +11,9 @@ from __future__ import annotations
 from typing import Any
 
 from simswarm.experiments.hunt.mutants.patch import Patch, bug, patched_bug, then_set
-from simswarm.experiments.hunt.raft.kv_state_machine import (
-    Done,
-    KVStateMachine,
-    decode_command,
-    entry_data,
-)
+from simswarm.experiments.hunt.raft.kv_state_machine import Done, KVStateMachine, entry_data
 from simswarm.experiments.hunt.raft.node import HuntNode
+from simswarm.experiments.hunt.register_commands import decode_command
 from simswarm.swarm.base.effects import Call, Effect, Input
 from simswarm.swarm.base.time import MILLISECOND, Now
 from simswarm.swarm.raft import Role, quorum, reads

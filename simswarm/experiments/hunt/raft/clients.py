@@ -21,16 +21,9 @@ from typing import Any
 
 from simswarm.check.history import Operation, Register, Verdict, check
 from simswarm.experiments.hunt.raft.found import Checks, InvariantViolated
-from simswarm.experiments.hunt.raft.kv_state_machine import (
-    GET,
-    OPEN,
-    READ,
-    Command,
-    Done,
-    Expired,
-    Redirect,
-)
+from simswarm.experiments.hunt.raft.kv_state_machine import GET, OPEN, READ, Done, Expired, Redirect
 from simswarm.experiments.hunt.raft.plan import Plan
+from simswarm.experiments.hunt.register_commands import Command
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND
 from simswarm.swarm.base.values import replace

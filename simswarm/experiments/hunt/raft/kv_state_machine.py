@@ -16,11 +16,11 @@ compare it with (`reference.py`).
 
 from __future__ import annotations
 
-from functools import lru_cache
-from typing import Any, TypeAlias
+from typing import Any
 
 import msgspec
 
+from simswarm.experiments.hunt.register_commands import Command, Output, decode_command, execute
 from simswarm.swarm.base.errors import StorageCorrupt
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.raft.sessions import SessionSnapshot, SessionTable, Verdict
@@ -37,27 +37,6 @@ BURST_CLIENT = -2_000_000
 """The client number of bursts: many writes at once, whose answers aren't checked."""
 FOR_EVER = 1 << 60
 MANY_SESSIONS = 1 << 20
-
-
-class Command(Value, frozen=True):
-    """A client's command; also the data of its entry in the log."""
-
-    client: int
-    number: int
-    """Counts this client's commands from 1; a repeated one keeps its number."""
-    op: str
-    key: str
-    input: str = ""
-    expected: str | None = None
-    """The value that a compare-and-set expects."""
-    session: int = 0
-    """The id that `open` returned; 0 stands for the client's number."""
-    stamp: int = 0
-    """The leader's wall clock in milliseconds when it got the command; sessions expire by it."""
-
-
-Output: TypeAlias = str | bool | None
-"""Result of a command: the value read, or whether a cas found what it expected."""
 
 
 class Done(Value, frozen=True, tag="done"):
@@ -87,7 +66,6 @@ _HEAD = 2
 """Bytes in front of every frame: format version and feature level."""
 # msgspec accepts a union type as a value; mypy has no way to say that
 _answers: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(Answer)
-_commands = msgspec.msgpack.Decoder(Command)
 _outputs: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(str | int | bool | None)
 _encode = msgspec.msgpack.Encoder().encode
 
@@ -106,38 +84,6 @@ def entry_data(frame: bytes) -> bytes:
 def stamped(command: Command, stamp: int) -> bytes:
     """Encode a command as the data of a log entry, with the leader's time."""
     return _encode(msgspec.structs.replace(command, stamp=stamp))
-
-
-@lru_cache(maxsize=512)
-def decode_command(data: bytes) -> Command:
-    """Decode the data of a log entry. The result is cached, because all members apply the same
-    entries.
-
-    Raises:
-        StorageCorrupt: the data is not a command.
-    """
-    try:
-        return _commands.decode(data)
-    except msgspec.DecodeError as error:
-        raise StorageCorrupt(f"no command: {error}") from None
-
-
-def execute(values: dict[str, str], command: Command) -> Output:
-    """Read or change the register that a command names."""
-    value = values.get(command.key)
-    match command.op:
-        case "read":
-            return value
-        case "append":
-            values[command.key] = (value or "") + command.input
-        case "cas":
-            if value != command.expected:
-                return False
-            values[command.key] = command.input
-            return True
-        case _:
-            values[command.key] = command.input
-    return None
 
 
 class KVSnapshot(Value, frozen=True):

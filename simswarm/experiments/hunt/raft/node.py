@@ -24,16 +24,15 @@ from simswarm.experiments.hunt.raft.kv_state_machine import (
     EXPIRED,
     GET,
     OPERATOR,
-    Command,
     Done,
     Expired,
     KVStateMachine,
     Redirect,
-    decode_command,
     entry_data,
     stamped,
 )
 from simswarm.experiments.hunt.raft.plan import Change, Plan, raft_id
+from simswarm.experiments.hunt.register_commands import Command, decode_command
 from simswarm.swarm.base.effects import (
     Call,
     CallCancelled,

@@ -29,7 +29,6 @@ from simswarm.experiments.hunt.raft.kv_state_machine import (
     OPERATOR,
     ROTATE,
     TRANSFER,
-    Command,
     Done,
 )
 from simswarm.experiments.hunt.raft.member_inspector import MemberInspector
@@ -45,6 +44,7 @@ from simswarm.experiments.hunt.raft.plan import (
     Transfer,
     raft_id,
 )
+from simswarm.experiments.hunt.register_commands import Command
 from simswarm.swarm.base.time import MILLISECOND
 from simswarm.swarm.raft import membership as members
 from simswarm.swarm.raft.membership import ChangeKind, ConfChange, MemberChange, Transition

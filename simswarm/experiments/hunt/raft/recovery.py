@@ -28,12 +28,13 @@ from dataclasses import dataclass
 
 from simswarm.experiments.hunt.raft.clients import Clients
 from simswarm.experiments.hunt.raft.found import Checks, InvariantViolated
-from simswarm.experiments.hunt.raft.kv_state_machine import Command, Done
+from simswarm.experiments.hunt.raft.kv_state_machine import Done
 from simswarm.experiments.hunt.raft.member_inspector import leader_of
 from simswarm.experiments.hunt.raft.node import HuntNode
 from simswarm.experiments.hunt.raft.operator import Operator
 from simswarm.experiments.hunt.raft.plan import Plan, raft_id
 from simswarm.experiments.hunt.raft.reference import Reference
+from simswarm.experiments.hunt.register_commands import Command
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.swarm.raft import ProgressState
 from simswarm.swarm.raft import membership as members

@@ -20,16 +20,10 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from simswarm.experiments.hunt.raft.kv_state_machine import (
-    FOR_EVER,
-    OPEN,
-    Command,
-    KVSnapshot,
-    decode_command,
-    execute,
-)
+from simswarm.experiments.hunt.raft.kv_state_machine import FOR_EVER, OPEN, KVSnapshot
 from simswarm.experiments.hunt.raft.node import HuntNode
 from simswarm.experiments.hunt.raft.plan import Plan
+from simswarm.experiments.hunt.register_commands import Command, decode_command, execute
 from simswarm.swarm.base.effects import Effect, Input
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.raft import Entry, EntryKind

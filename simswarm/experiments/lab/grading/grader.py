@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from simswarm.experiments.lab.grading.host import IMPORT_RULE
 from simswarm.experiments.lab.grading.stages import Stage
 from simswarm.experiments.lab.report import Report
 from simswarm.experiments.lab.search import hunt
@@ -37,6 +38,8 @@ class Grade:
     def failure(self) -> str:
         """The reason why the stage gives no points; empty if it is passed."""
         report, stage = self.report, self.stage
+        if report.findings and IMPORT_RULE in report.findings[0].outcome.message:
+            return f"an import failed: {IMPORT_RULE}"
         if report.findings:
             return f"violated: {report.invariant}"
         if not report.held:

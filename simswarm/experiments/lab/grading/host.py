@@ -27,6 +27,11 @@ from simswarm.experiments.lab.jsonlines import (
 from simswarm.experiments.lab.tracebacks import describe_exception
 from simswarm.experiments.lab.vocabulary import Node, Setup, View
 
+IMPORT_RULE = (
+    "a submission can import only its own files, the standard library, msgspec and the node "
+    "interface of simswarm.lab; ready-made Rafts and the simulator aren't available in grading"
+)
+
 
 class Member:
     """One boot of the student's node."""
@@ -78,6 +83,8 @@ def serve(file: Path, name: str) -> None:
                 if prompt.boot:
                     member = Member(_load(file, name), prompt)
                 reply = b"[]" if prompt.boot else encode(member.step(prompt))
+            except ModuleNotFoundError as error:
+                reply = encode([Item(error=f"{describe_exception(error)}; {IMPORT_RULE}")])
             except (Exception, SystemExit) as error:
                 reply = encode([Item(error=describe_exception(error))])
             replies.write(reply + b"\n")

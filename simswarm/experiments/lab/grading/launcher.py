@@ -3,8 +3,9 @@
     launcher ──> process 1 of new namespaces ──> the command, without privileges
 
 The command gets no network and sees only its own processes. Its root is a read-only tmpfs with
-read-only views of the `visible` paths, the hand-in at `/handin`, and a small `/tmp`. Under root it
-runs as a user of its own; otherwise a user namespace takes that place.
+read-only views of the `visible` paths except the `hidden` ones, the hand-in at `/handin`, the
+`libraries` in `/library`, and a small `/tmp`. Under root it runs as a user of its own; otherwise a
+user namespace takes that place.
 
 Invariants:
     I1. If a step of the isolation fails, the command doesn't start.
@@ -62,7 +63,7 @@ def launch(settings: dict[str, Any]) -> NoReturn:
     if sys.platform == "linux":
         limits[getattr(resource, settings["memory_limit"])] = settings["memory"]
     if settings["isolated"]:
-        _isolate(settings["root"], settings["handin"], settings["visible"])
+        _isolate(settings)
         limits[resource.RLIMIT_NPROC] = settings["processes"]
     else:
         os.chdir(settings["handin"])
@@ -71,7 +72,7 @@ def launch(settings: dict[str, Any]) -> NoReturn:
     os.execv(settings["command"][0], settings["command"])
 
 
-def _isolate(root: str, handin: str, visible: list[str]) -> None:
+def _isolate(settings: dict[str, Any]) -> None:
     """Return in a new, isolated process."""
     user, group, own_user = os.geteuid(), os.getegid(), FIRST_USER + os.getpid()
     _call("unshare", NEW_MOUNTS | NEW_IPC | NEW_PIDS | NEW_NETWORK | (NEW_USER if user else 0))
@@ -85,8 +86,8 @@ def _isolate(root: str, handin: str, visible: list[str]) -> None:
     for name, value in (("shmmni", "0"), ("msgmni", "0"), ("sem", "0 0 0 0")):
         with suppress(OSError):
             _write(f"/proc/sys/kernel/{name}", value)
-    _build_root(root, handin, visible)
-    os.chroot(root)
+    _build_root(settings)
+    os.chroot(settings["root"])
     os.chdir("/handin")
     _continue_in_child()
     os.setsid()
@@ -132,7 +133,8 @@ def _continue_in_child() -> None:
         os._exit(code if code >= 0 else 128 - code)
 
 
-def _build_root(root: str, handin: str, visible: list[str]) -> None:
+def _build_root(settings: dict[str, Any]) -> None:
+    root = settings["root"]
     os.umask(0o022)
     _mount("none", "/", RECURSIVE | PRIVATE)
     _mount("tmpfs", root, NO_SUID, "mode=755,size=1m")
@@ -141,9 +143,13 @@ def _build_root(root: str, handin: str, visible: list[str]) -> None:
     _mount("tmpfs", f"{root}/tmp", NO_SUID | NO_DEVICES, f"size={DISK_BYTES},nr_inodes=1000")
     with suppress(PermissionError):  # some containers forbid it, and few programs need it
         _mount("proc", f"{root}/proc", READ_ONLY | NO_SUID | NO_DEVICES | NO_EXEC)
-    for path in (*visible, *DEVICES):
+    for path in (*settings["visible"], *DEVICES):
         _show(path, root + path)
-    _show(handin, f"{root}/handin")
+    for path in settings.get("hidden", ()):
+        _hide(root + path)
+    for path in settings.get("libraries", ()):
+        _show(path, f"{root}/library/{os.path.basename(path)}")
+    _show(settings["handin"], f"{root}/handin")
     _mount("none", root, REMOUNT | BIND | READ_ONLY | NO_SUID)
 
 
@@ -158,6 +164,14 @@ def _show(source: str, target: str) -> None:
     # a user namespace may not clear the flags of the original mount
     locked = os.statvfs(source).f_flag & (NO_DEVICES | NO_EXEC)
     _mount("none", target, REMOUNT | BIND | READ_ONLY | NO_SUID | locked)
+
+
+def _hide(target: str) -> None:
+    """Make a file or directory appear empty, unless an earlier mount has already covered it."""
+    if os.path.isdir(target):
+        _mount("tmpfs", target, READ_ONLY | NO_SUID, "mode=755,size=4k")
+    elif os.path.exists(target):
+        _show("/dev/null", target)
 
 
 def _mount(source: str, target: str, flags: int, options: str = "") -> None:

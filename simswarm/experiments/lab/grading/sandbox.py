@@ -1,6 +1,6 @@
 """Copies a hand-in, and makes a `Program` of it that sees only the copy and the system's software.
 
-Not here: the system calls that isolate it (`launcher.py`).
+Not here: the system calls that isolate it (`launcher.py`), the choice of software (`software.py`).
 """
 
 from __future__ import annotations
@@ -8,7 +8,6 @@ from __future__ import annotations
 import json
 import os
 import shutil
-import site
 import subprocess
 import sys
 from collections.abc import Iterable
@@ -16,7 +15,14 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
+import msgspec
+
 from simswarm.experiments.lab.child import MAX_MEMORY
+from simswarm.experiments.lab.grading.software import (
+    LAB_FILES,
+    find_hidden_paths,
+    find_visible_paths,
+)
 from simswarm.experiments.lab.programs import Program
 from simswarm.interpreter import python_command
 from simswarm.swarm.base.errors import FailedPrecondition
@@ -25,10 +31,10 @@ MAX_BYTES = 64 << 20
 MAX_THREADS = 64
 """Threads and processes of a program. A Python class gets none beside its own."""
 HOST = "simswarm.experiments.lab.grading.host"
+LIBRARY = "/library"
+"""The place where the launcher mounts the Python packages of an isolated submission."""
 _PACKAGE = Path(__file__).resolve().parents[3]
 _LAUNCHER = Path(__file__).with_name("launcher.py")
-_SOFTWARE = ("bin", "lib", "lib64", "libexec", "share", "pyvenv.cfg")
-"""The parts of an installation that a hand-in sees; not `/usr/src`, where images keep their app."""
 
 
 @dataclass(frozen=True)
@@ -71,14 +77,16 @@ class Sandbox:
     def __init__(self, handin: HandIn, folder: Path) -> None:
         self._handin = handin
         self._root, self._copy = folder / "root", folder / "handin"
-        self._visible = _visible_paths()
+        self._library = folder / "library"
+        self._visible = find_visible_paths()
+        _fill_library(self._library)
         self._root.mkdir()
         self._copy.mkdir()
         if handin.path.is_dir():
             shutil.copytree(handin.path, self._copy, symlinks=True, dirs_exist_ok=True)
         else:
             shutil.copyfile(handin.path, self._copy / handin.file)
-        for path in (self._copy, *self._copy.rglob("*")):
+        for path in (self._copy, *self._copy.rglob("*"), *self._library.rglob("*")):
             if not path.is_symlink():
                 path.chmod(0o755)
 
@@ -92,9 +100,11 @@ class Sandbox:
                 if secret.resolve().is_relative_to(shown.resolve()):
                     return f"it could read {secret}, which is inside {shown}"
         # none of the hand-in's code runs here, so a failure is never the student's
-        command = self._launch(python_command("-c", f"import {HOST}"), isolated=True)
+        command = self._launch(
+            python_command("-S", "-c", f"import {HOST}, simswarm.lab"), isolated=True
+        )
         probe = subprocess.run(
-            command, env=_environment(), capture_output=True, text=True, check=False
+            command, env=_environment(LIBRARY), capture_output=True, text=True, check=False
         )
         if probe.returncode:
             return probe.stderr.strip().rpartition("\n")[2] or f"exit code {probe.returncode}"
@@ -103,9 +113,11 @@ class Sandbox:
     def program(self, *, isolated: bool) -> Program:
         """Return the hand-in as a stand-in for a node's class."""
         file, node_class = f"./{self._handin.file}", self._handin.node_class
-        command = python_command("-m", HOST, file, node_class) if node_class else [file]
+        # -S keeps installed packages off the import path, even without isolation.
+        command = python_command("-S", "-m", HOST, file, node_class) if node_class else [file]
         name = node_class or f"lab.program({file!r})"
-        return Program(self._launch(command, isolated=isolated), name, _environment())
+        environment = _environment(LIBRARY if isolated else str(self._library))
+        return Program(self._launch(command, isolated=isolated), name, environment)
 
     def _launch(self, command: list[str], *, isolated: bool) -> list[str]:
         is_python = bool(self._handin.node_class)
@@ -115,6 +127,8 @@ class Sandbox:
             "root": str(self._root),
             "handin": str(self._copy),
             "visible": [str(path) for path in self._visible],
+            "hidden": [str(path) for path in find_hidden_paths(self._visible)] if isolated else [],
+            "libraries": [str(path) for path in self._library.iterdir()],
             "processes": 1 if is_python else MAX_THREADS,
             # other runtimes reserve far more addresses than they use
             "memory_limit": "RLIMIT_AS" if is_python else "RLIMIT_DATA",
@@ -123,28 +137,20 @@ class Sandbox:
         return python_command("-I", "-S", str(_LAUNCHER), json.dumps(settings))
 
 
-def _user_packages() -> list[str]:
-    return [site.getusersitepackages()] if site.ENABLE_USER_SITE else []
+def _fill_library(directory: Path) -> None:
+    """Create the only directory of Python packages that a submission can import from."""
+    for name in LAB_FILES:
+        copy = directory / "simswarm" / name
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(_PACKAGE / name, copy)
+    # A copy of the C extension wouldn't load if the temporary directory is mounted `noexec`.
+    (directory / "msgspec").symlink_to(Path(msgspec.__file__).parent)
 
 
-def _visible_paths() -> list[Path]:
-    prefixes = (
-        "/",
-        "/usr",
-        "/usr/local",
-        sys.prefix,
-        sys.base_prefix,
-        Path(sys.executable).resolve().parents[1],
-    )
-    wanted = {Path(prefix, part) for prefix in prefixes for part in _SOFTWARE} - {Path("/share")}
-    wanted |= {_PACKAGE, *map(Path, ("/etc/ld.so.cache", "/etc/alternatives", *_user_packages()))}
-    return sorted(path for path in wanted if path.exists() and wanted.isdisjoint(path.parents))
-
-
-def _environment() -> dict[str, str]:
+def _environment(library: str) -> dict[str, str]:
     return {
         "PATH": "/usr/local/bin:/usr/bin:/bin",
-        "PYTHONPATH": os.pathsep.join([str(_PACKAGE.parent), *_user_packages()]),
+        "PYTHONPATH": library,
         "PYTHONHASHSEED": "0",
         "PYTHONUTF8": "1",
         # otherwise runtimes start a thread per core, and the limit would depend on the machine

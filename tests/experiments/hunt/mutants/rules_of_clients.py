@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from msgspec import msgpack
 
-from simswarm.experiments.hunt.raft.kv_state_machine import Command, KVStateMachine
+from simswarm.experiments.hunt.raft.kv_state_machine import KVStateMachine
 from simswarm.experiments.hunt.raft.node import MemberBooter
 from simswarm.experiments.hunt.raft.plan import Plan
+from simswarm.experiments.hunt.register_commands import Command
 from simswarm.swarm.base.effects import Call, Reply
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import Now
