@@ -133,6 +133,7 @@ class Files:
             "os:listxattr": lambda *_, **__: [],
             # the standard library has another way for each of these
             **dict.fromkeys(("os:sendfile", "os:readlink", "os:get_terminal_size"), _invalid),
+            "os:copy_file_range": _invalid,
         }
 
     def file(self, number: Any) -> OpenFile:

@@ -23,8 +23,9 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, ClassVar
 
-from simswarm.experiments.hunt.raft.kv_state_machine import APPEND, CAS, READ, WRITE, Command
+from simswarm.experiments.hunt.raft.kv_state_machine import APPEND, CAS, READ, WRITE
 from simswarm.experiments.hunt.raft.plan import Plan
+from simswarm.experiments.hunt.register_commands import Command
 from simswarm.experiments.lab.adapter import NO_EXCEPTION
 from simswarm.experiments.lab.assumptions import Assumes, Clients
 from simswarm.experiments.lab.hosting import Defaults

@@ -11,8 +11,9 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from simswarm.experiments.hunt.raft.kv_state_machine import CAS, READ, WRITE, Command
+from simswarm.experiments.hunt.raft.kv_state_machine import CAS, READ, WRITE
 from simswarm.experiments.hunt.raft.plan import Plan
+from simswarm.experiments.hunt.register_commands import Command
 from simswarm.experiments.lab.assumptions import Assumes, Clients
 from simswarm.experiments.lab.hosting import Defaults
 from simswarm.experiments.lab.messages import describe_packet
@@ -112,12 +113,12 @@ class _AdaptedProgram:
         type(self._adapter).__init__(self._adapter)
         started = self._adapter.main()
         if isawaitable(started):
-            asyncio.get_event_loop().run_until_complete(started)
-            asyncio.get_event_loop().run_forever()
+            _ensure_event_loop().run_until_complete(started)
+            _ensure_event_loop().run_forever()
         elif self._is_async:
             time.sleep(0.001)  # a thread that `main` has started may be about to run a loop
             if self._machine.threads.running_loop() is None:
-                asyncio.get_event_loop().run_forever()
+                _ensure_event_loop().run_forever()
 
     def serve(self, request: Request) -> None:
         if not self._is_async:
@@ -164,6 +165,15 @@ class _AdaptedProgram:
 
     def describe(self, data: bytes) -> str:
         return self._adapter.describe(data)
+
+
+def _ensure_event_loop() -> asyncio.AbstractEventLoop:
+    """Return this thread's event loop. Since Python 3.14, asyncio doesn't create a missing one."""
+    try:
+        return asyncio.get_event_loop()
+    except RuntimeError:
+        asyncio.set_event_loop(asyncio.new_event_loop())
+        return asyncio.get_event_loop()
 
 
 def _comparable(item: Any) -> Any:

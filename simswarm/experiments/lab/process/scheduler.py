@@ -44,6 +44,17 @@ def never() -> bool:
     return False
 
 
+def _swap_task(task: asyncio.Task[Any] | None) -> asyncio.Task[Any] | None:
+    """Replace the real thread's current task, and return the previous task.
+
+    Before Python 3.14 the current task belongs to the event loop, so there is nothing to replace.
+    """
+    previous: asyncio.Task[Any] | None = None
+    if sys.version_info >= (3, 14) and (loop := asyncio._get_running_loop()):
+        previous = vars(asyncio.tasks)["_swap_current_task"](loop, task)
+    return previous
+
+
 class _WouldWait(BaseException):
     """A function that only inspects the program has tried to wait."""
 
@@ -59,6 +70,7 @@ class Thread:
     is_ready: Callable[[], object] = never
     deadline: float = 0
     loop: asyncio.AbstractEventLoop | None = None
+    task: asyncio.Task[Any] | None = None
     generator_hooks: tuple[Any, Any] = (None, None)
     spin: int = 0
     """The weight of its calls since it has last waited or done IO."""
@@ -141,22 +153,25 @@ class Scheduler:
             thread = self.threads.pop()
             if thread.greenlet:  # it has begun, and not ended
                 self._resume(thread)
-            thread.greenlet = thread.handle = thread.loop = None
+            thread.greenlet = thread.handle = thread.loop = thread.task = None
             thread.generator_hooks = None, None
 
     def _resume(self, thread: Thread) -> Any:
-        # asyncio keeps these two for each real thread, and all greenlets share one
+        # asyncio keeps this state for each real thread, and all greenlets share one
         loop, hooks = asyncio._get_running_loop(), sys.get_asyncgen_hooks()
+        task = _swap_task(None)
         asyncio._set_running_loop(thread.loop)
+        _swap_task(thread.task)
         sys.set_asyncgen_hooks(*thread.generator_hooks)
         self.running = thread
         try:
             return thread.greenlet.switch()
         finally:
             self.running = None
-            thread.loop = asyncio._get_running_loop()
+            thread.loop, thread.task = asyncio._get_running_loop(), _swap_task(None)
             thread.generator_hooks = sys.get_asyncgen_hooks()
             asyncio._set_running_loop(loop)
+            _swap_task(task)
             sys.set_asyncgen_hooks(*hooks)
 
     # ── called by the program's threads ──────────────────────────────────────────────────────

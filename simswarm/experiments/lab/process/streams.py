@@ -6,6 +6,7 @@ import errno
 import io
 import mmap
 import os
+import shutil
 import stat
 from functools import partial
 from typing import Any, Self
@@ -28,6 +29,8 @@ def stream_calls(files: Files) -> Calls:
         "builtins:open": partial(open_stream, files),
         "io:open": partial(open_stream, files),
         "io:FileIO": partial(RawFile, files),
+        # `Path.copy` of Python 3.14 would ask the kernel to clone the file.
+        "pathlib._os:copyfileobj": shutil.copyfileobj,
         "mmap:mmap": partial(MappedFile, files),
     }
 

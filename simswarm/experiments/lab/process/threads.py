@@ -16,6 +16,8 @@ from simswarm.experiments.lab.process.scheduler import Calls, Scheduler
 from simswarm.experiments.lab.tracebacks import is_standard_library
 
 REAL_LOCKS = (type(threading.Lock()), type(threading.RLock()), threading.Condition)
+_LOOP_POLICY = "asyncio.unix_events:_UnixDefaultEventLoopPolicy"
+"""The public name of this class is deprecated since Python 3.14."""
 
 
 class Lock:
@@ -118,8 +120,8 @@ class Threads:
             "_thread:start_new_thread": self._start_function,
             "queue:SimpleQueue": vars(queue)["_PySimpleQueue"],
             "concurrent.futures:Future.__hash__": self._hash,
-            "asyncio:DefaultEventLoopPolicy._Local": _LoopOfThread,
-            "asyncio:DefaultEventLoopPolicy.new_event_loop": self._new_loop,
+            f"{_LOOP_POLICY}._Local": _LoopOfThread,
+            f"{_LOOP_POLICY}.new_event_loop": self._new_loop,
         }
 
     def spawn(self, function: Callable[[], object], handle: Any = None) -> int:

@@ -156,6 +156,22 @@ def event_loops(folder):
         yield list(pool.map(asyncio.run, [talk(), talk()]))
 
 
+def tasks_that_block(folder):
+    async def block():
+        task = asyncio.current_task()
+        time.sleep(0.01)
+        return asyncio.current_task() is task
+
+    with ThreadPoolExecutor(2) as pool:
+        yield list(pool.map(asyncio.run, [block(), block()]))
+
+
+def copied_files(folder):
+    (folder / "source").write_text("data")
+    for name, copy in (("a", shutil.copyfile), ("b", getattr(Path, "copy", shutil.copy))):
+        yield copy(folder / "source", folder / name).read_text()
+
+
 def web_server(folder):
     with http.server.HTTPServer((LOCAL, 0), http.server.BaseHTTPRequestHandler) as server:
         thread = threading.Thread(target=server.handle_request)
@@ -194,6 +210,8 @@ def log_files(folder):
         pipes,
         threads,
         event_loops,
+        tasks_that_block,
+        copied_files,
         web_server,
         clocks,
         log_files,
