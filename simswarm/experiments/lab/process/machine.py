@@ -27,7 +27,14 @@ from simswarm.experiments.lab.process.disk import Disk
 from simswarm.experiments.lab.process.files import Files
 from simswarm.experiments.lab.process.imports import Imports, Shared
 from simswarm.experiments.lab.process.limits import limit_calls
-from simswarm.experiments.lab.process.network import Network, Repeats, Segment, decode_packet
+from simswarm.experiments.lab.process.network import (
+    FREE_PACKETS,
+    MAX_PACKETS,
+    Network,
+    Repeats,
+    Segment,
+    decode_packet,
+)
 from simswarm.experiments.lab.process.scheduler import Calls, Scheduler, never
 from simswarm.experiments.lab.process.seam import Seam
 from simswarm.experiments.lab.process.sockets import Sockets
@@ -58,9 +65,8 @@ from simswarm.swarm.base.time import MILLISECOND, Now
 
 PAUSES_PER_TIMEOUT = 100
 """A busy loop runs at least this often in each election timeout."""
-FREE_PACKETS, PACKETS_PER_TIMEOUT, MAX_PACKETS = 200, 1000, 3000
-"""Packets of one step that take no time; the rate of further ones, so that a loop which sends until
-a deadline ends; and the number that counts as endless."""
+PACKETS_PER_TIMEOUT = 1000
+"""The rate of a step's packets after the free ones, so that sending until a deadline ends."""
 
 
 class Program(Protocol):
@@ -235,7 +241,7 @@ class Machine:
             self._packets += 1
             if self._packets > FREE_PACKETS:
                 self.scheduler.now += self._election_timeout // PACKETS_PER_TIMEOUT
-            if self._packets > MAX_PACKETS:
+            if max(self._packets, self.scheduler.running.sends) > MAX_PACKETS:
                 flood = f"it has sent {MAX_PACKETS:,} messages without waiting"
                 self.fail(ENDLESS, flood + describe_callers())
 

@@ -35,6 +35,8 @@ MAX_RETRIES = 40
 """Retransmissions until a connection times out: about two minutes."""
 CLOSE_DELAY = 30 * MILLISECOND
 """Time until a killed peer's connections close, in which its last segments can arrive."""
+FREE_PACKETS, MAX_PACKETS = 200, 3000
+"""Packets in a row that take no time, and the number that counts as an endless loop."""
 Kind = Literal["connect", "accept", "data", "close", "ack", "reset"]
 Repeats = Literal["any", "reordered", "none"]
 """The old datagrams that are delivered: also duplicates; each one once; none after a newer one."""
@@ -100,6 +102,12 @@ class Connection:
     retries: int = 0
     keepalive: Duration = 0
     """The idle time after which the peer is probed; 0: never."""
+    has_read_end: bool = False
+    """True if a read has already returned the end of the stream."""
+
+    def is_settled(self) -> bool:
+        """Return True if the peer has acknowledged everything, or nothing more can be sent."""
+        return self.is_shut or not self.unacknowledged
 
 
 class Network:

@@ -76,6 +76,8 @@ class Thread:
     """The weight of its calls since it has last waited or done IO."""
     pause: Duration = 0
     """The last pause of its busy loop."""
+    sends: int = 0
+    """Its sends over TCP or UDP since it has last waited or received data."""
     exits: int = 0
 
 
@@ -183,7 +185,7 @@ class Scheduler:
         if timeout is not None and timeout <= 0:
             return False
         thread = self.current()
-        thread.spin = thread.pause = 0
+        thread.spin = thread.pause = thread.sends = 0
         self._suspend(is_ready, math.inf if timeout is None else self.now + timeout * SECOND)
         return bool(is_ready())
 
@@ -192,13 +194,22 @@ class Scheduler:
         if not self.is_inspecting:
             self._suspend(never, 0)
 
+    def pause(self, until: Callable[[], object] = never, timeout: float | None = None) -> None:
+        """Let packets and other threads reach a busy thread; this doesn't count as waiting.
+
+        `timeout` is in seconds. By default it is the longest pause of a busy loop.
+        """
+        if not until():
+            duration = self._longest_pause if timeout is None else timeout * SECOND
+            self._suspend(until, self.now + duration)
+
     def spin(self, weight: int = POLL) -> None:
         """Count a call that a busy loop may make. After many, pause the thread until the next IO,
         or for a time that grows with each pause."""
         thread = self.current()
         thread.spin += weight
         if thread.spin > (LATER_SPIN if thread.pause else FIRST_SPIN) and not self.is_inspecting:
-            thread.spin, transfers = 0, self._transfers
+            thread.spin, thread.sends, transfers = 0, 0, self._transfers
             thread.pause = max(MILLISECOND, min(4 * thread.pause, self._longest_pause))
             self._suspend(lambda: self._transfers != transfers, self.now + thread.pause)
 

@@ -6,6 +6,7 @@ Not here: the protocols (`network.py`).
 from __future__ import annotations
 
 import errno
+import math
 import socket
 import stat
 from collections import deque
@@ -19,13 +20,21 @@ from socket import socket as real_socket
 from typing import Any, Self
 
 from simswarm.experiments.lab.process.descriptors import Descriptor, Descriptors, os_error
-from simswarm.experiments.lab.process.network import Connection, Datagram, Network, host_of
+from simswarm.experiments.lab.process.network import (
+    FREE_PACKETS,
+    MAX_PACKETS,
+    Connection,
+    Datagram,
+    Network,
+    host_of,
+)
 from simswarm.experiments.lab.process.scheduler import Calls
 from simswarm.swarm.base.time import SECOND
 
 Address = tuple[str, int]
 ANY_HOST, LOOPBACK = "0.0.0.0", "127.0.0.1"
 MAX_DATAGRAM = 65_507
+SENDS_PER_PAUSE = 10
 KEEPALIVE_SECONDS = 7200
 """Source: Linux net.ipv4.tcp_keepalive_time."""
 
@@ -155,6 +164,9 @@ class _Endpoint(Descriptor):
         return self.receive(size, peeks=False)[0]
 
     def receive(self, size: int, *, peeks: bool) -> tuple[bytes, Address | None]:
+        scheduler = self._sockets.descriptors.scheduler
+        if self.datagrams or (self.connection and self.connection.data):
+            scheduler.current().sends = 0
         if self.type == SOCK_DGRAM:
             data, source = self.datagrams[0] if peeks else self.datagrams.popleft()
             return data[:size], source
@@ -163,13 +175,21 @@ class _Endpoint(Descriptor):
         data = bytes(self.connection.data[:size])
         if not data and self.connection.error:
             raise os_error(self.take_error())
-        if not peeks:
+        if not data:
+            # A loop that ignores the end of the stream and keeps sending ends only by the peer's
+            # reset, which needs time to arrive.
+            if self.connection.has_read_end:
+                scheduler.pause(self.connection.is_settled)
+            self.connection.has_read_end = True
+        elif not peeks:
             del self.connection.data[:size]
         return data, None
 
     def write(self, data: bytes) -> None:
         connection, scheduler = self.connection, self._sockets.descriptors.scheduler
         scheduler.spin()
+        if data and connection and connection.is_established and not connection.is_shut:
+            self._pace()
         if self.type == SOCK_DGRAM:
             self.send_datagram(data, self.peer)
         elif connection is None or connection.is_shut:
@@ -186,7 +206,26 @@ class _Endpoint(Descriptor):
         if len(data) > MAX_DATAGRAM:
             raise os_error(errno.EMSGSIZE)
         member = self._sockets.member_at(target[0])
+        self._pace()
         self._network.send_datagram(self.port(), member, target[1], data)
+
+    def _pace(self) -> None:
+        """Pause a thread that keeps sending, or no response or reset could ever end its loop."""
+        if self.family != AF_INET:  # asyncio wakes its loop through a socketpair.
+            return
+        scheduler, connection = self._sockets.descriptors.scheduler, self.connection
+        thread = scheduler.current()
+        if connection and thread.sends >= MAX_PACKETS:
+            # Block as on a full send buffer: it is a flood only if the peer accepts the data.
+            scheduler.pause(
+                connection.is_settled, math.inf if self.timeout is None else self.timeout
+            )
+            if not connection.is_settled():
+                thread.sends = 0
+                raise TimeoutError("timed out") if self.timeout else os_error(errno.EAGAIN)
+        if thread.sends >= FREE_PACKETS and thread.sends % SENDS_PER_PAUSE == 0:
+            scheduler.pause()
+        thread.sends = 0 if connection and connection.is_shut else thread.sends + 1
 
     def close(self) -> None:
         if self.connection is not None:

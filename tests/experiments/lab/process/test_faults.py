@@ -187,3 +187,40 @@ def test_the_seed_decides_a_race_between_two_locked_blocks():
         return counter[0]
 
     assert contents(main) == {1, 2}
+
+
+@pytest.mark.parametrize(
+    ("reads", "faults", "max_sends"),
+    [(True, (), 5), (False, (), 250), (False, (Isolate(100, 2000, "m1"),), 3000)],
+)
+def test_a_loop_that_never_waits_learns_that_its_peer_has_closed(reads, faults, max_sends):
+    def main(adapter):
+        if adapter.name == "m1":
+            with socket.create_server(("", 1)) as server, server.accept()[0] as peer:
+                peer.recv(100)
+            return 0
+        time.sleep(0.05)
+        sends = 0
+        with socket.create_connection(("m1", 1)) as peer, contextlib.suppress(ConnectionError):
+            time.sleep(0.1)
+            while True:
+                peer.sendall(b"ping")
+                sends += 1
+                if reads:
+                    peer.recv(100)
+        return sends
+
+    assert 2 <= max(results_of(main, *faults, members=2, fault_phase=2500)) <= max_sends
+
+
+def test_a_thread_that_keeps_sending_lets_another_thread_receive_the_response():
+    def main(adapter):
+        with socket.socket(type=socket.SOCK_DGRAM) as endpoint:
+            endpoint.bind(("", 1))
+            receiver = threading.Thread(target=endpoint.recv, args=(100,))
+            receiver.start()
+            while receiver.is_alive():
+                endpoint.sendto(b"ping", (adapter.others[0], 1))
+        return "received"
+
+    assert results_of(main, members=2) == ["received"] * 2
