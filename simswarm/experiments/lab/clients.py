@@ -18,7 +18,7 @@ from collections import deque
 from typing import NamedTuple
 
 from simswarm.experiments.hunt.raft.clients import Client, Clients
-from simswarm.experiments.hunt.raft.kv_state_machine import CAS, OPS, READ, Done
+from simswarm.experiments.hunt.raft.kv_state_machine import CAS, OPS, READ, Done, Redirect
 from simswarm.experiments.hunt.raft.plan import Plan
 from simswarm.experiments.hunt.register_commands import Command
 from simswarm.swarm.base.entropy import Entropy
@@ -47,6 +47,8 @@ class LabClients(Clients):
         # a user's node has no sessions that expire, and the base class must start no clients
         super().__init__(world, replace(plan, clients=0, session_life=0), entropy)
         self.orders: deque[Order] = deque()
+        self.refusals: dict[str, str] = {}
+        """The members that have refused their latest request, each with a description."""
         self.reachable = plan.names
         """The members that clients can connect to."""
         for name in range(1, max(1, plan.clients) + 1):
@@ -87,6 +89,15 @@ class LabClient(Client):
             self._schedule_next()
         else:
             super().next(None)
+
+    def on_reply(self, answer: object) -> None:
+        """Handle a response or a timeout, and remember a refusal."""
+        if isinstance(answer, Redirect):
+            leader = f"{answer.leader!s:.20} as the leader" if answer.leader else "no leader"
+            self._clients.refusals[self._target] = f"refused and named {leader}"
+        else:
+            self._clients.refusals.pop(self._target, None)
+        super().on_reply(answer)
 
     def _operation(self) -> str:
         return self._entropy.choice(self._clients.plan.ops or OPS)

@@ -39,9 +39,11 @@ class Group(Protocol):
     """The members of one run."""
 
     exceptions: Counter[str]
-    """Exceptions that were logged, or have ended only a thread or a task."""
+    """Exceptions that were logged, or have ended only a thread or a task; the newest is last."""
     shared_packages: tuple[str, ...]
     """Packages of the program of which all members have the same copy."""
+    failed_requests: dict[str, str]
+    """For each member, the last error response or exception with which a request has ended."""
     changed_variable: str
     """A variable that several members or boots have shared, and that has changed; or empty."""
 

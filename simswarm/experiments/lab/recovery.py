@@ -15,13 +15,14 @@ Not here: the clients (`clients.py`), the recovery of simswarm's own Raft
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Reversible
 from functools import partial
 
 from simswarm.experiments.hunt.raft.found import InvariantViolated
 from simswarm.experiments.hunt.raft.kv_state_machine import APPEND, CAS, READ, WRITE
 from simswarm.experiments.hunt.raft.recovery import RECOVERY_TIMEOUTS, STREAM_RECOVERY
 from simswarm.experiments.lab.clients import LabClients, Order
+from simswarm.experiments.lab.hosting import Group
 from simswarm.experiments.lab.watching import ViewChecker
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
@@ -37,7 +38,11 @@ LOOKS_PER_TIMEOUT = 4
 class LabRecovery:
     """The recovery of one run; it begins when the core has been healed."""
 
-    def __init__(self, clients: LabClients, views: ViewChecker, core: tuple[str, ...]) -> None:
+    def __init__(
+        self, clients: LabClients, views: ViewChecker, core: tuple[str, ...], group: Group | None
+    ) -> None:
+        self._failed_requests = group.failed_requests if group else {}
+        self._exceptions: Reversible[str] = group.exceptions if group else ()
         self._clients, self._views, self._core = clients, views, core
         self._world, plan = clients.world, clients.plan
         self._entropy = Entropy(plan.seed, "/recovery")
@@ -90,6 +95,8 @@ class LabRecovery:
     def _serve(self, orders: list[Order]) -> None:
         """Give orders to the clients in a random sequence, and wait for all answers."""
         clients = self._clients
+        clients.refusals.clear()
+        self._failed_requests.clear()
         self._entropy.shuffle(orders)
         clients.orders.extend(orders)
         longest_turn = 2 * clients.plan.think * MILLISECOND + self._timeout
@@ -97,8 +104,22 @@ class LabRecovery:
             return
         waiting = [Order(command.op, command.key) for command, _ in clients.open.values()]
         op, key = (waiting or clients.orders)[0]
-        message = f"a client's {op} of {key} still isn't answered {self._since_healing()}"
-        raise InvariantViolated(PROGRESS, message)
+        raise InvariantViolated(PROGRESS, self._explain_stall(f"a client's {op} of {key}"))
+
+    def _explain_stall(self, command: str) -> str:
+        """Describe a command without a result, and how the members have last responded."""
+        failures = self._clients.refusals | self._failed_requests
+        has_responses = self._failed_requests or all(name in failures for name in self._core)
+        problem = "hasn't succeeded" if has_responses else "isn't answered"
+        parts = [f"{command} still {problem} {self._since_healing()}"]
+        members: dict[str, list[str]] = {}
+        for name, failure in sorted(failures.items()):
+            members.setdefault(failure, []).append(name)
+        parts += [f"{', '.join(names)} {failure}" for failure, names in members.items()]
+        exception = next(reversed(self._exceptions), "")[:300]
+        if exception and not any(exception in failure for failure in members):
+            parts.append(f"the program's last exception was {exception}")
+        return "; ".join(parts)
 
     def _wait(self, condition: Callable[[], bool], limit: Duration) -> bool:
         """Run until a condition holds; return False if it doesn't within the limit."""

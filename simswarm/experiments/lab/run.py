@@ -309,7 +309,7 @@ class LabTrial(Trial):
         if not self.can_recover(core):
             return NOT_RECOVERABLE
         self.clients.reachable = core  # or a member that is cut off could serve in its place
-        recovery = LabRecovery(self.clients, self.watch, core)
+        recovery = LabRecovery(self.clients, self.watch, core, self.group)
         with self._unless_excused():
             recovery.serve_clients()
             if self.watch.counters["views"]:

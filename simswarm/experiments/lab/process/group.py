@@ -36,6 +36,7 @@ class MachineGroup:
         self, world: World, load: Callable[[Machine], Program], shared: Shared, repeats: Repeats
     ) -> None:
         self.exceptions: Counter[str] = Counter()
+        self.failed_requests: dict[str, str] = {}
         self.shared_packages = shared.imported_early
         self._world, self._load, self._shared, self._repeats = world, load, shared, repeats
         self._seam = Seam()
@@ -55,6 +56,7 @@ class MachineGroup:
             self._seam,
             self._shared,
             self.exceptions,
+            self.failed_requests,
             partial(self._read_clocks, self._world.host(name)),
             partial(self._is_refusing, name),
             self._repeats,

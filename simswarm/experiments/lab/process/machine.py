@@ -87,6 +87,7 @@ class Surroundings:
     seam: Seam
     shared: Shared
     exceptions: Counter[str]
+    failed_requests: dict[str, str]
     read_clocks: Callable[[], Now]
     is_refusing: Callable[[str], bool]
     repeats: Repeats
@@ -200,6 +201,11 @@ class Machine:
         """End the run with a violation."""
         self.scheduler.abort(InvariantViolated(invariant, message))
 
+    def note_failed_request(self, description: str) -> None:
+        """Remember how a request has failed, to explain a lack of progress."""
+        if not self._is_closed:
+            self._run.failed_requests[self.setup.name] = description
+
     def _inside(self, function: Callable[..., Any], *args: object) -> Any:
         """Call a function while this machine has the standard library."""
         seam = self._run.seam
@@ -255,4 +261,5 @@ class Machine:
 
     def _count(self, error: BaseException) -> None:
         if not self._is_closed:
-            self._run.exceptions[describe_exception(error)] += 1
+            exceptions, description = self._run.exceptions, describe_exception(error)
+            exceptions[description] = exceptions.pop(description, 0) + 1  # The newest comes last.

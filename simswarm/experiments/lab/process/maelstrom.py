@@ -134,6 +134,7 @@ class _Node:
     def serve(self, request: Request) -> None:
         if not self._is_initialized:
             self._machine.log_lines.append("(the node hasn't answered init; is stdout flushed?)")
+            self._machine.note_failed_request("hasn't responded to init (is stdout flushed?)")
             self._machine.emit(NotLeader(request.id))
             return
         command = self._requests[request.id] = request.command
@@ -181,7 +182,9 @@ class _Node:
         id = body.get("in_reply_to", 0)
         command = self._requests.get(id)
         if command is None or client != f"c{command.client}":
-            return  # Maelstrom's clients ignore such a reply
+            # Maelstrom's clients ignore such a reply.
+            self._note_failure(body, f" (in_reply_to names no request of {client:.20})")
+            return
         emit, op, code = self._machine.emit, command.op, body.get("code")
         if body.get("type") == f"{op}_ok":
             emit(Answer(id, {READ: _as_text(body.get("value")), CAS: True, WRITE: None}[op]))
@@ -193,7 +196,13 @@ class _Node:
         elif op == CAS and code in (KEY_DOES_NOT_EXIST, PRECONDITION_FAILED):
             emit(Answer(id, False))
         elif code in DEFINITE_ERRORS:
+            self._note_failure(body)
             emit(NotLeader(id))
+        else:
+            self._note_failure(body, " (without a definite error code, the outcome is unknown)")
+
+    def _note_failure(self, body: dict[str, Any], remark: str = "") -> None:
+        self._machine.note_failed_request(f"responded {json.dumps(body):.200}{remark}")
 
 
 def _as_number(value: str) -> int:

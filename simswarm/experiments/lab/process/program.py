@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from inspect import isawaitable, iscoroutinefunction
 from typing import Any, ClassVar
@@ -22,6 +23,7 @@ from simswarm.experiments.lab.process.group import MachineGroup
 from simswarm.experiments.lab.process.imports import shared_code
 from simswarm.experiments.lab.process.machine import Machine
 from simswarm.experiments.lab.process.network import Repeats, host_of
+from simswarm.experiments.lab.tracebacks import describe_exception
 from simswarm.experiments.lab.vocabulary import Answer, NotLeader, Request, View
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.worlds.sim.world import World
@@ -122,20 +124,26 @@ class _AdaptedProgram:
 
     def serve(self, request: Request) -> None:
         if not self._is_async:
-            try:
+            with self._handle_errors(request):
                 self._answer(request, self._adapter.serve(request.command))
-            except Refused as refusal:
-                self._refuse(request, refusal.leader)
         elif loop := self._machine.threads.running_loop():
             loop.call_soon_threadsafe(partial(loop.create_task, self._serve_async(request)))
         else:
             self._refuse(request, "")
 
     async def _serve_async(self, request: Request) -> None:
-        try:
+        with self._handle_errors(request):
             self._answer(request, await self._adapter.serve(request.command))
+
+    @contextmanager
+    def _handle_errors(self, request: Request) -> Iterator[None]:
+        try:
+            yield
         except Refused as refusal:
             self._refuse(request, refusal.leader)
+        except Exception as error:
+            self._machine.note_failed_request(f"raised {describe_exception(error):.300}")
+            raise
 
     def _answer(self, request: Request, output: Any) -> None:
         op = request.command.op

@@ -283,3 +283,41 @@ def test_a_replaced_class_does_not_break_checks_of_its_abstract_base():
     switch = _class_switch("io:FileIO", io.FileIO, SimulatedFile)
     assert issubclass(io.FileIO, switch)
     assert not issubclass(type("Unrelated", (), {}), io.IOBase)
+
+
+@pytest.mark.parametrize(
+    ("fields", "expected"),
+    [
+        ({"text": "no quorum"}, '"no quorum"} (without a definite error code'),
+        ({"code": 11}, '"code": 11}'),
+        ({"in_reply_to": -1}, "in_reply_to names no request"),
+    ],
+)
+def test_a_lack_of_progress_quotes_the_last_error_response(tmp_path, fields, expected):
+    (tmp_path / "errors.py").write_text(f"""
+import json, sys
+for request in map(json.loads, sys.stdin):
+    kind = "init_ok" if request["src"] == "c0" else "error"
+    body = dict(type=kind, in_reply_to=request["body"]["msg_id"]) | {fields}
+    print(json.dumps(dict(src="n1", dest=request["src"], body=body)), flush=True)
+""")
+    message = lab.play(lab.maelstrom(tmp_path / "errors.py"), lab.Plan(members=1)).message
+    assert expected in message
+    assert "isn't answered" not in message
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+@pytest.mark.parametrize(
+    ("error", "expected"),
+    [(KeyError, "m1 raised KeyError (test_programs.py"), (lab.Refused, "m1 refused and named no")],
+)
+def test_a_lack_of_progress_quotes_the_last_exception_or_refusal(is_async, error, expected):
+    class Fails(lab.Process):
+        def serve(self, command):
+            raise error
+
+    class FailsInTask(lab.Process):
+        async def serve(self, command):
+            raise error
+
+    assert expected in lab.play(FailsInTask if is_async else Fails, lab.Plan(members=1)).message
