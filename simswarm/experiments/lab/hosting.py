@@ -46,6 +46,8 @@ class Group(Protocol):
     """For each member, the last error response or exception with which a request has ended."""
     changed_variable: str
     """A variable that several members or boots have shared, and that has changed; or empty."""
+    suspect_variables: set[str]
+    """Shared variables that have changed although the code doesn't name them."""
 
     def boot(self, setup: Setup) -> HostedNode: ...
     def has_data(self, packet: bytes) -> bool: ...

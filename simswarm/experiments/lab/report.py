@@ -50,6 +50,8 @@ class Report:
     shared_packages: tuple[str, ...] = ()
     shared_state: str = ""
     """The message of a run in which a program has changed a variable that its members share."""
+    suspect_variables: set[str] = field(default_factory=set)
+    """Shared variables that a program seems to have changed indirectly, as by `globals()`."""
     is_out_of_time: bool = False
     unfinished_seed: int | None = None
     """The seed whose run was cut off by the limit of CPU time."""
@@ -64,6 +66,7 @@ class Report:
         self.counters.update(outcome.counters)
         self.exceptions.update(outcome.exceptions)
         self.shared_packages = outcome.shared_packages
+        self.suspect_variables |= outcome.suspect_variables
         if outcome.verdict == UNCHECKED and outcome.message:
             self.shared_state = outcome.message
 
@@ -170,6 +173,10 @@ class Report:
         if self.shared_packages:
             shared = f"all members and boots share one copy of {', '.join(self.shared_packages)}"
             yield f"  warning: {shared}; import it in main() to give each its own"
+        if self.suspect_variables:
+            names = ", ".join(f"`{name}`" for name in sorted(self.suspect_variables))
+            yield f"  warning: shared state was changed via globals() or a module: {names:.200}"
+            yield "    it survives every crash, which can hide data loss; create it in main()"
         counts: Counter[str] = Counter()
         examples: dict[str, str] = {}
         for text, count in self.exceptions.most_common():

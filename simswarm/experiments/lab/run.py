@@ -286,6 +286,9 @@ class LabTrial(Trial):
             message = f"the program has changed `{name}`, which all members share and no crash "
             message += "resets; create it in main(), or import its module there"
             outcome = dataclasses.replace(outcome, verdict=UNCHECKED, message=message)
+        if UNSHARED not in self._ignore:
+            suspects = frozenset(self.group.suspect_variables)
+            outcome = dataclasses.replace(outcome, suspect_variables=suspects)
         exceptions, shared = dict(self.group.exceptions), self.group.shared_packages
         return dataclasses.replace(outcome, exceptions=exceptions, shared_packages=shared)
 

@@ -95,6 +95,8 @@ class Outcome:
     """The exceptions that a program in the lab has survived, with their counts."""
     shared_packages: tuple[str, ...] = ()
     """The packages of such a program of which all members had the same copy."""
+    suspect_variables: frozenset[str] = field(default=frozenset(), compare=False)
+    """Shared variables that such a program seems to have changed indirectly, as by `globals()`."""
 
     @property
     def violated(self) -> bool:

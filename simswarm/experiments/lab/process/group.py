@@ -16,7 +16,13 @@ from simswarm.experiments.lab.process.imports import Shared
 from simswarm.experiments.lab.process.machine import Machine, Program, Surroundings
 from simswarm.experiments.lab.process.network import Repeats, decode_packet
 from simswarm.experiments.lab.process.seam import Seam
-from simswarm.experiments.lab.process.shared_state import Contents, contents_of
+from simswarm.experiments.lab.process.shared_state import (
+    SharedContents,
+    contents_of,
+    count_module_attributes,
+    find_added_attributes,
+    find_changes,
+)
 from simswarm.experiments.lab.vocabulary import Setup
 from simswarm.swarm.base.effects import Channel, Effect, Input, PeerLost
 from simswarm.swarm.base.time import Now
@@ -44,6 +50,8 @@ class MachineGroup:
         self._up: dict[str, Machine] = {}
         self._without_power: set[str] = set()
         self.changed_variable = ""
+        self.suspect_variables: set[str] = set()
+        self._attribute_counts = count_module_attributes()
         self._first_contents = self._shared_contents()
         world.observers.append(self)
 
@@ -95,8 +103,10 @@ class MachineGroup:
                 raise
             if len(self._boots) > 1:
                 self._compare_shared_contents()
+        # Even after a single boot: later runs find these attributes already in place.
+        self.suspect_variables.update(find_added_attributes(self._attribute_counts))
 
-    def _shared_contents(self) -> Contents:
+    def _shared_contents(self) -> SharedContents:
         shared = self._shared
         # a test's `assert` refers to pytest, and through it to all other tests
         skipped = shared.packages.difference(shared.imported_early) | {"pytest", "_pytest"}
@@ -105,8 +115,8 @@ class MachineGroup:
     def _compare_shared_contents(self) -> None:
         if not self.changed_variable:
             first, now = self._first_contents, self._shared_contents()
-            changed = (name for name in first | now if first.get(name) != now.get(name))
-            self.changed_variable = next(changed, "")
+            self.changed_variable = next(iter(find_changes(first.named, now.named)), "")
+            self.suspect_variables.update(find_changes(first.indirect, now.indirect))
 
     def _close(self) -> None:
         for machine in self._boots:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import dis
 import gc
+import sys
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from functools import lru_cache
@@ -16,27 +17,100 @@ from itertools import pairwise
 from logging import Logger
 from pathlib import PurePath
 from types import CodeType, FunctionType, ModuleType
-from typing import Any
+from typing import Any, NamedTuple
 
 Contents = dict[str, list[object]]
 """Plain values that stand for the content of each variable."""
 _ATOMS = (str, bytes, int, float, bool, type(None))
 _LOADS = ("LOAD_GLOBAL", "LOAD_NAME", "LOAD_DEREF")
+_REFLECTION = frozenset(
+    (
+        *("globals", "eval", "exec", "__globals__", "f_globals"),
+        *("modules", "getmodule", "import_module", "__import__", "__main__"),
+    )
+)
+"""Names through which code can reach a global variable without naming the variable."""
+
+
+class SharedContents(NamedTuple):
+    """The shared variables at one moment."""
+
+    named: Contents
+    """The variables that the code names."""
+    indirect: Contents
+    """The other globals of its modules, if the code uses reflection such as `globals()`."""
+
+
+def find_changes(before: Contents, after: Contents) -> list[str]:
+    """Return the names of the variables that differ."""
+    return [name for name in before | after if before.get(name) != after.get(name)]
+
+
+def count_module_attributes() -> dict[ModuleType, int]:
+    """Return the number of attributes of each loaded module."""
+    modules = sys.modules.copy().values()
+    return {module: len(vars(module)) for module in modules if type(module) is ModuleType}
+
+
+def find_added_attributes(counts: Mapping[ModuleType, int]) -> Iterator[str]:
+    """Yield the names of data that modules have gained, as by `builtins.store = {}`."""
+    for module, count in counts.items():
+        if len(vars(module)) > count:
+            for name, value in list(vars(module).items())[count:]:
+                # Lazy imports add modules, classes and functions.
+                if not (name.endswith("__") or callable(value) or isinstance(value, ModuleType)):
+                    yield f"{module.__name__}.{name}"
 
 
 def contents_of(
     adapter: type, skipped: frozenset[str], originals: Mapping[int, object]
-) -> Contents:
-    """Return the content of all variables that a class can reach by their names.
+) -> SharedContents:
+    """Return the content of all variables that a class can reach.
 
     Args:
         adapter: The class.
         skipped: Packages whose modules, classes and functions aren't looked into.
         originals: The objects that the seam has replaced, by the ids of their replacements.
     """
+    seen: dict[int, object] = {}
+    named = _walk([(adapter.__name__, adapter)], seen, skipped, originals)
+    functions = [
+        item
+        for item in seen.values()
+        if isinstance(item, FunctionType)
+        and str(item.__globals__.get("__name__", "builtins")).partition(".")[0] not in skipped
+    ]
+    namespaces = {function.__globals__["__name__"]: function.__globals__ for function in functions}
+    names = {name for function in functions for name in _find_names(function.__code__)}
+    if names.isdisjoint(_REFLECTION.union(namespaces)) and id(globals) not in seen:
+        return SharedContents(named, {})
+    variables = [
+        (name, value)
+        for namespace in namespaces.values()
+        for name, value in namespace.items()
+        if not name.endswith("__") and name not in named
+    ]
+    # A script or notebook also imports large packages that the program doesn't use.
+    unrelated = sys.modules.keys() - {name.partition(".")[0] for name in namespaces}
+    return SharedContents(named, _walk(variables, seen, skipped | unrelated, originals))
+
+
+def _find_names(code: CodeType) -> Iterator[str]:
+    """Yield the names of the globals, attributes and imported modules in some code."""
+    yield from code.co_names
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from _find_names(constant)
+
+
+def _walk(
+    pending: list[tuple[str, object]],
+    seen: dict[int, object],
+    skipped: frozenset[str],
+    originals: Mapping[int, object],
+) -> Contents:
+    """Return the contents of the `pending` variables, and add their objects to `seen`."""
     contents: Contents = {}
-    pending: list[tuple[str, object]] = [(adapter.__name__, adapter)]
-    seen = {}
     while pending:
         name, item = pending.pop()
         item = originals.get(id(item), item)

@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 from random import random
 from time import sleep
+from types import ModuleType
 
 import pytest
 
@@ -112,3 +113,27 @@ def test_constants_loggers_and_lists_that_only_grow_are_no_shared_state():
 
     assert lab.play(Durable, RESTART).verdict == "held"
     assert seen
+
+
+@pytest.mark.parametrize(
+    ("body", "warns"),
+    [
+        ("return globals()['DATA']", True),
+        ("return globals().setdefault('NEW_DATA', {})", True),
+        ("return vars(sys.modules[__name__])['DATA']", True),
+        ("return sys._getframe().f_globals['DATA']", True),
+        ("return eval('DATA')", True),
+        ("import indirect; return indirect.DATA", True),
+        ("setattr(sys, 'DATA', getattr(sys, 'DATA', {})); return sys.DATA", True),
+        ("return vars(self).setdefault('own', dict(globals()['DATA']))", False),
+    ],
+)
+def test_the_report_warns_of_state_that_is_changed_indirectly(body, warns, monkeypatch):
+    module = ModuleType("indirect")
+    monkeypatch.setitem(sys.modules, "indirect", module)
+    vars(module).update(sys=sys, Store=Store, DATA={})
+    exec(f"class Member(Store):\n def values(self): {body}", vars(module))
+    report = str(lab.hunt(module.Member, **KILLS))
+    vars(sys).pop("DATA", None)
+    assert ("warning: shared state" in report) is warns
+    assert ("DATA`" in report) is warns
