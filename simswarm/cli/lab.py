@@ -57,7 +57,7 @@ def hunt(
     node: Annotated[str, typer.Argument(help="FILE:CLASS, or a FILE for Maelstrom's lin-kv.")],
     members: Annotated[int, typer.Option(min=1, max=9, help="Number of members.")] = 3,
     seeds: Annotated[str | None, _option("N, or A..B. Default: 200; no limit with --cpu.")] = None,
-    cpu: Annotated[str | None, _option("CPU time for searching and shrinking: 60s.")] = None,
+    cpu: Annotated[str | None, _option("CPU time for the whole hunt: 60s.")] = None,
     max_election_timeout: Annotated[str | None, _option("Default: 400ms; Maelstrom: 4s.")] = None,
     network: Annotated[str | None, _option("tcp or datagrams.")] = None,
     crash: Annotated[str | None, _option("never, kill or power.")] = None,
@@ -151,7 +151,8 @@ def _report_hunt(report: Report, out: Path, file: Path, name: str) -> None:
     header = f"# Found by simswarm lab hunt in {identify_file(file, out)!r}\n"
     findings = []
     for finding in report.findings:
-        say(f"repeating under other hash seeds: {finding.kind}")
+        if finding.hash_seed_runs >= 1:
+            say(f"repeating under other hash seeds: {finding.kind}")
         stem = _choose_stem(out, f"{name or file.stem}_{finding.name}", header)
         page, test = out / f"{stem}.html", out / f"test_{stem}.py"
         fields = {key: getattr(finding, key) for key in ("kind", "invariant", "count", "seed")}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import math
 import re
 import sys
 from collections.abc import Iterator
@@ -54,6 +55,12 @@ class Finding:
     is_deterministic: bool = True
     """True if a second run of the plan gave the same result."""
     transcript: Transcript = field(default_factory=Transcript)
+    why_not_minimal: str | None = None
+    """The reason why shrinking was skipped or has ended early."""
+    is_recording_cut_off: bool = False
+    """True if the hunt's CPU time ran out before the steps were recorded."""
+    hash_seed_runs: float = math.inf
+    """The number of runs under other hash seeds that fit into the rest of the hunt's CPU time."""
 
     @property
     def invariant(self) -> str:
@@ -80,6 +87,7 @@ class Finding:
         return find_hash_seed(
             lambda seed: play(node, self.plan, promises=promises, ignore=ignore, hash_seed=seed),
             self.outcome,
+            self.hash_seed_runs,
         )
 
     def __repr__(self) -> str:
@@ -97,7 +105,9 @@ class Finding:
             else:
                 yield "  uses other randomness than setup.random, a clock, or the order of a set"
             return
-        yield f"  {where}; shrunk: {_size(self.original)} became {_size(plan)}"
+        yield f"  {where}; {self._describe_shrinking()}"
+        if self.is_recording_cut_off:
+            yield "  steps not recorded: the CPU time ran out; hunt this seed without a limit"
         yield f"  {_describe_settings(plan, self.subject)}"
         for fault, needed in zip_longest(plan.faults, self.necessary):
             yield f"    {in_words(fault, plan)}" + "  (not needed)" * (needed is False)
@@ -106,6 +116,13 @@ class Finding:
             yield f"    {recovery}"
         if self.hash_seed.note:
             yield f"  {self.hash_seed.note}"
+
+    def _describe_shrinking(self) -> str:
+        before, after, reason = _size(self.original), _size(self.plan), self.why_not_minimal
+        if before == after:
+            return f"{after}; not reduced, because {reason}" if reason else after
+        ending = f"; shrinking ended early, because {reason}" if reason else ""
+        return f"shrunk: {before} became {after}{ending}"
 
     def lines(self) -> Iterator[str]:
         """Yield the summary, the steps that matter, and the test."""

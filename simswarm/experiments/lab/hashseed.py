@@ -22,6 +22,8 @@ from simswarm.swarm.base.errors import FailedPrecondition
 COMPARED_SEEDS = 4
 """Hash seeds under which a run must be the same to count as independent of them."""
 SEARCHED_SEEDS = 32
+STARTUP_SECONDS = 1.0
+"""The estimated CPU time for starting a process that imports the lab."""
 _CHILD = """
 import os, pickle, sys
 results = os.fdopen(os.dup(1), "wb")
@@ -81,7 +83,7 @@ def _pickled(play: Callable[[], Outcome], name: str) -> bytes:
         cloudpickle.unregister_pickle_by_value(module)
 
 
-def find_hash_seed(play: Callable[[int], Outcome], failure: Outcome) -> HashSeed:
+def find_hash_seed(play: Callable[[int], Outcome], failure: Outcome, max_runs: float) -> HashSeed:
     """Find out if a failing run depends on the hash seed. `play` runs it under a given one."""
     own = needed = own_hash_seed()
     depends = False
@@ -91,6 +93,9 @@ def find_hash_seed(play: Callable[[int], Outcome], failure: Outcome) -> HashSeed
         for count, seed in enumerate(others):
             if not depends and count == COMPARED_SEEDS:
                 return HashSeed()
+            if count + 1 > max_runs:
+                unchecked = "not checked: if this run depends on the hash seed"
+                return HashSeed(needed, f"{note if depends else unchecked}; the CPU time ran out")
             outcome = play(seed)
             depends |= (outcome.digest, outcome.invariant) != (failure.digest, failure.invariant)
             if needed is None and outcome.invariant == failure.invariant:

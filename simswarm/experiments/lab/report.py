@@ -53,8 +53,8 @@ class Report:
     suspect_variables: set[str] = field(default_factory=set)
     """Shared variables that a program seems to have changed indirectly, as by `globals()`."""
     is_out_of_time: bool = False
-    unfinished_seed: int | None = None
-    """The seed whose run was cut off by the limit of CPU time."""
+    unfinished_seeds: list[int] = field(default_factory=list)
+    """The seeds whose runs were cut off by the limit of CPU time."""
     not_simulated: str = ""
     """The message of a `NotSimulated` that has ended searching or shrinking after a finding."""
 
@@ -82,7 +82,8 @@ class Report:
             return ""
         if self.shared_state:
             return self.shared_state
-        if (seed := self.unfinished_seed) is not None:
+        if self.unfinished_seeds:
+            seed = min(self.unfinished_seeds)
             hint = "it may stall or flood, so try that seed without a limit"
             return f"the CPU time was over before the run of seed {seed} had ended; {hint}"
         if self.runs and not self._has_checked_safety():
@@ -166,8 +167,10 @@ class Report:
         if self.subject.ignore:
             yield f"  not checked, because it is ignored: {', '.join(self.subject.ignore)}"
         if self.is_out_of_time:
-            during = "" if self.unfinished_seed is None else f", in seed {self.unfinished_seed}"
-            yield f"  the hunt has ended at its limit of CPU time{during}"
+            yield "  the hunt has ended at its limit of CPU time"
+        if self.unfinished_seeds:
+            seeds = ", ".join(f"seed {seed}" for seed in sorted(self.unfinished_seeds))
+            yield f"  not checked, because the time for the run was over: {seeds}"
         if self.not_simulated:
             yield f"  the hunt has ended early: {self.not_simulated}"
         if self.shared_packages:

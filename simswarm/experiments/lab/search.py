@@ -4,7 +4,7 @@
 
 Invariants:
     I1. A violation is reported only if a second run of its plan shows it, too; otherwise the report
-        says that the node is not deterministic.
+        says that the node is not deterministic, or that the time ran out.
     I2. A hunt holds only if the node has served clients for every seed, with its faults or without.
     I3. A hunt holds only if every run that it has begun has ended.
 
@@ -16,7 +16,7 @@ from __future__ import annotations
 import math
 import sys
 import time
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence, Sized
 from contextlib import contextmanager, suppress
 from functools import cache
 from itertools import count
@@ -29,6 +29,7 @@ from simswarm.experiments.lab.adapter import NO_EXCEPTION
 from simswarm.experiments.lab.assumptions import Assumes, Clients, with_defaults
 from simswarm.experiments.lab.finding import Finding
 from simswarm.experiments.lab.hangs import HANGS
+from simswarm.experiments.lab.hashseed import STARTUP_SECONDS
 from simswarm.experiments.lab.hosting import Hosted, NodeKind, NotSimulated, defaults_of
 from simswarm.experiments.lab.planning import (
     PlanOptions,
@@ -41,6 +42,7 @@ from simswarm.experiments.lab.report import Report
 from simswarm.experiments.lab.run import UNCHECKED, Promises, Subject, subject_of
 from simswarm.experiments.lab.tracebacks import kind_of_exception
 from simswarm.experiments.lab.watching import ENDLESS
+from simswarm.report.viewer.narrative import Transcript
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, parse_duration
@@ -49,8 +51,12 @@ from simswarm.swarm.base.values import replace
 MAX_DELAY = 3_000_000
 """Milliseconds by which faults can be postponed: those of a plan end within an hour."""
 SEEDS = 200
-SEARCH_SHARE = 2 / 3
-"""The share of the CPU time after which a hunt with findings begins to shrink them."""
+SEARCH_SHARE = 1 / 2
+"""The share of the CPU time after which a hunt shrinks its findings, or retries its slow seeds."""
+SEED_SHARE, MIN_SEED_SECONDS = 1 / 10, 1.0
+"""A seed is interrupted after this share of the CPU time, so that other seeds get their turn."""
+RECORDING_FACTOR = 2
+"""The estimated cost of a recorded run, relative to a plain run."""
 OVERTIME_FACTOR, MIN_OVERTIME = 2, 1.0
 """A hunt that would hold lets its last seed end: in twice the time of its slowest, or a second."""
 PROGRESS_SECONDS = 5.0
@@ -70,10 +76,19 @@ class _Runner:
         """A time of `time.process_time`."""
         self.activity = ""
         self._told = time.monotonic()
+        self._seconds, self._steps = 0.0, 0
 
     def play(self, plan: Plan) -> Outcome:
         self.meanwhile()
-        return self.subject.play(plan, self.meanwhile)
+        began = time.process_time()
+        outcome = self.subject.play(plan, self.meanwhile)
+        self._seconds += time.process_time() - began
+        self._steps += outcome.steps
+        return outcome
+
+    def estimate_seconds(self, outcome: Outcome) -> float:
+        """Return the CPU time that repeating a run will probably take."""
+        return outcome.steps * self._seconds / max(self._steps, 1)
 
     def meanwhile(self) -> None:
         if time.process_time() > self.deadline:
@@ -121,8 +136,9 @@ def hunt(
         promises: `safety` doesn't require that the group recovers from its faults.
         ignore: Invariants that aren't checked, so that they don't hide others.
         keep_going: Go on after a violation, and return a finding for each kind.
-        cpu: This process's CPU time for searching and shrinking, in seconds or as `"2m"`. The
-            last run may exceed it a little; if it still doesn't end, the hunt doesn't hold.
+        cpu: CPU time for searching, shrinking, recording and checking hash seeds, in seconds or
+            as `"2m"`. The last run may exceed it a little. A slow seed is interrupted and retried
+            later; if it still doesn't end, the hunt doesn't hold.
         budget: Maximum number of runs for shrinking a failing plan.
         step_budget: Shrink with fewer runs if they would take more steps than this, supposing
             that each is as long as the failing one.
@@ -146,7 +162,7 @@ def hunt(
     report = Report(runner.subject, options)
     try:
         with _keeping_findings(report):
-            _search(runner, report, chosen, sizes, seconds, keep_going=keep_going)
+            _Search(runner, report, sizes, seconds, keep_going).run(chosen)
         _shrink_findings(runner, report, sizes, end, budget, step_budget)
     except KeyboardInterrupt as interrupt:
         for finding in report.findings:
@@ -166,12 +182,19 @@ def _shrink_findings(
     step_budget: int | None,
 ) -> None:
     """Shrink each finding in an equal share of the CPU time until `end`."""
-    for number, finding in enumerate(report.findings):
+    # Short runs come first, and leave their unused time to the long ones.
+    findings = sorted(report.findings, key=lambda finding: finding.outcome.steps)
+    for number, finding in enumerate(findings):
         now = time.process_time()
-        runner.deadline = now + (end - now) / (len(report.findings) - number)
+        runner.deadline = min(end, now + (end - now) / (len(findings) - number))
         runs = budget if step_budget is None else step_budget // max(finding.outcome.steps, 1)
         with _keeping_findings(report):
             _shrink(runner, finding, min(budget, runs), sizes, report.options.assumes)
+    for finding in findings:
+        spare = (end - time.process_time()) / len(findings)
+        finding.hash_seed_runs = spare / (
+            STARTUP_SECONDS + runner.estimate_seconds(finding.outcome)
+        )
 
 
 @contextmanager
@@ -207,45 +230,84 @@ def _duration(name: str, value: float | str, unit: Duration) -> Duration:
     raise InvalidSpec(f"lab: {name} is a duration such as '1500ms' or '2m', not {value!r}")
 
 
-def _search(
-    runner: _Runner,
-    report: Report,
-    seeds: Iterable[int],
-    sizes: Sequence[int],
-    seconds: float,
-    *,
-    keep_going: bool,
-) -> None:
-    """Add the runs of these seeds to a report, and the shortest failing run of each kind."""
-    began, slowest = time.process_time(), 0.0
-    found: dict[str, Finding] = {}
-    try:
+class _Search:
+    """Adds the runs of seeds to a report, and the shortest failing run of each kind."""
+
+    def __init__(
+        self,
+        runner: _Runner,
+        report: Report,
+        sizes: Sequence[int],
+        seconds: float,
+        keep_going: bool,
+    ) -> None:
+        self._runner, self._report, self._sizes = runner, report, sizes
+        self._seconds, self._keep_going = seconds, keep_going
+        self._halfway = time.process_time() + seconds * SEARCH_SHARE
+        self._end = time.process_time() + seconds
+        self._slowest = 0.0
+        self._found: dict[str, Finding] = {}
+
+    def run(self, seeds: Iterable[int]) -> None:
+        """Play seeds until there are none left, the time is over, or a finding ends the search."""
+        report = self._report
+        equal_share = 1 / len(seeds) if isinstance(seeds, Sized) and seeds else 0
+        limit = max(MIN_SEED_SECONDS, self._seconds * max(SEED_SHARE, equal_share))
         for seed in seeds:
-            runner.deadline = began + seconds * (SEARCH_SHARE if found else 1)
-            if (start := time.process_time()) > runner.deadline:
-                report.is_out_of_time = True
+            if time.process_time() > self._halfway:
+                self._retry_unfinished()
+                limit = math.inf  # An interrupted seed would now be retried at once.
+            if self._is_done() or not self._check_time():
                 return
-            if report.held:
-                runner.deadline += max(MIN_OVERTIME, OVERTIME_FACTOR * slowest)
-            counts = "; ".join(f"{one.count} × {kind}" for kind, one in found.items())
-            runner.activity = f"run {report.runs + 1}; {counts or 'nothing found so far'}"
-            options = report.options._replace(members=Entropy(seed, "/size").choice(sizes))
+            self._play(seed, max(limit, OVERTIME_FACTOR * self._slowest))
+            if self._is_done():
+                return
+            if not report.runs:
+                limit *= 2  # Perhaps every run of this node is slow.
+        self._retry_unfinished()
+
+    def _is_done(self) -> bool:
+        return bool(self._found) and not self._keep_going
+
+    @property
+    def _deadline(self) -> float:
+        return self._halfway if self._found else self._end
+
+    def _check_time(self) -> bool:
+        """Return True if there is time left; otherwise note the opposite in the report."""
+        self._report.is_out_of_time = time.process_time() > self._deadline
+        return not self._report.is_out_of_time
+
+    def _retry_unfinished(self) -> None:
+        unfinished = self._report.unfinished_seeds
+        while unfinished and not self._is_done() and self._check_time():
+            self._play(unfinished.pop(0), math.inf)
+
+    def _play(self, seed: int, limit: float) -> None:
+        runner, report, found = self._runner, self._report, self._found
+        start = time.process_time()
+        overtime = max(MIN_OVERTIME, OVERTIME_FACTOR * self._slowest) if report.held else 0
+        runner.deadline = min(start + limit, self._deadline + overtime)
+        counts = "; ".join(f"{finding.count} × {kind}" for kind, finding in found.items())
+        runner.activity = f"run {report.runs + 1}; {counts or 'nothing found so far'}"
+        options = report.options._replace(members=Entropy(seed, "/size").choice(self._sizes))
+        try:
             plan, outcome = _play_while_serving(runner, plan_for_seed(seed, options))
-            report.add(outcome)
-            slowest = max(slowest, time.process_time() - start)
-            if not outcome.violated:
-                continue
-            new = _classify(runner, plan, outcome)
-            new.seed, new.run = seed, report.runs
-            if old := found.get(new.kind):
-                new = min(old, new, key=lambda one: one.outcome.steps)
-                new.count = old.count + 1
-            found[new.kind] = new
-            report.findings = list(found.values())
-            if not keep_going:
-                return
-    except _OutOfTime:
-        report.is_out_of_time, report.unfinished_seed = True, seed
+        except _OutOfTime:
+            report.unfinished_seeds.append(seed)
+            return
+        report.add(outcome)
+        self._slowest = max(self._slowest, time.process_time() - start)
+        if not outcome.violated:
+            return
+        runner.deadline = min(time.process_time() + limit, self._deadline + overtime)
+        new = _classify(runner, plan, outcome)
+        new.seed, new.run = seed, report.runs
+        if old := found.get(new.kind):
+            new = min(old, new, key=lambda finding: finding.outcome.steps)
+            new.count = old.count + 1
+        found[new.kind] = new
+        report.findings = list(found.values())
 
 
 def _kind(outcome: Outcome) -> str:
@@ -332,7 +394,7 @@ def _shrink(
     runner: _Runner, finding: Finding, budget: int, sizes: Sequence[int], assumes: Assumes
 ) -> None:
     """Replace a finding's plan by the smallest one, and record its steps."""
-    subject, plan, outcome = finding.subject, finding.plan, finding.outcome
+    plan, outcome, deadline = finding.plan, finding.outcome, runner.deadline
     runner.activity = f"shrinking: {finding.kind}"
 
     def suited(smaller: Plan) -> Plan:
@@ -351,11 +413,12 @@ def _shrink(
         result = runner.play(smaller)
         return result if _kind(result) == _kind(outcome) else Outcome(HELD)
 
-    if outcome.invariant == HANGS:  # every further run would take as long
-        return
-    if outcome.invariant == ENDLESS:
-        shorter = replace(plan, max_steps=min(outcome.steps, MAX_STEPS))
-        finding.transcript = record(subject, shorter)[1]
+    if outcome.invariant in (HANGS, ENDLESS):
+        finding.why_not_minimal = "every further run would take as long"
+        if outcome.invariant == ENDLESS:
+            _record(
+                runner, finding, replace(plan, max_steps=min(outcome.steps, MAX_STEPS)), deadline
+            )
         return
     shrinker = plan_shrinker(
         plan,
@@ -364,7 +427,8 @@ def _shrink(
         play=lambda one: play(suited(one)),
         sizes=(plan.members, *sizes),
     )
-    with suppress(_OutOfTime):
+    runner.deadline -= RECORDING_FACTOR * runner.estimate_seconds(outcome)
+    try:
         again = runner.play(plan)
         if (again.digest, again.invariant) != (outcome.digest, outcome.invariant):
             finding.is_deterministic = False
@@ -372,12 +436,29 @@ def _shrink(
         calm = Plan(seed=plan.seed, members=plan.members)
         if outcome.at:
             shrinker.shrink()
-            finding.necessary = () if shrinker.is_over else shrinker.necessary()
+            if shrinker.is_over:
+                finding.why_not_minimal = f"the budget of {budget} runs was used up"
+            else:
+                finding.necessary = shrinker.necessary()
         elif play(suited(calm)).violated:  # it fails while booting, which rarely needs a fault
-            shrinker.best = calm
+            shrinker.best, shrinker.result = calm, play(suited(calm))
+    except _OutOfTime:
+        finding.why_not_minimal = "the CPU time ran out"
     small = plan if shrinker.best == plan else suited(shrinker.best)
-    runner.deadline, runner.activity = math.inf, f"recording: {finding.kind}"
-    last, transcript = record(subject, small, runner.meanwhile)
+    last = _record(runner, finding, small, deadline) or shrinker.result
     finding.is_deterministic = last.invariant == outcome.invariant
     if finding.is_deterministic:
-        finding.plan, finding.outcome, finding.transcript = small, last, transcript
+        finding.plan, finding.outcome = small, last
+    else:
+        finding.transcript = Transcript()
+
+
+def _record(runner: _Runner, finding: Finding, plan: Plan, deadline: float) -> Outcome | None:
+    """Record a plan's steps in a finding, and return the outcome; None if the time runs out."""
+    runner.deadline, runner.activity = deadline + MIN_OVERTIME, f"recording: {finding.kind}"
+    try:
+        outcome, finding.transcript = record(finding.subject, plan, runner.meanwhile)
+    except _OutOfTime:
+        finding.is_recording_cut_off = True
+        return None
+    return outcome

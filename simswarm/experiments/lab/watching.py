@@ -32,7 +32,7 @@ from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.world import World
 
 ENDLESS = "no endless loop"
-STEPS_PER_CALL = 500
+STEPS_PER_CALL = 20
 NOTHING = View(0, False, [], 0)
 
 

@@ -8,7 +8,7 @@ import pytest
 from simswarm import lab
 from simswarm.experiments.hunt.planfile import Finding, write
 from simswarm.experiments.hunt.raft.plan import BadClock, Crash, Isolate, Reset
-from simswarm.experiments.lab import run, search
+from simswarm.experiments.lab import hashseed, run, search
 from simswarm.experiments.lab.planning import PlanOptions, plan_for_seed
 from simswarm.swarm.base.errors import InvalidSpec
 
@@ -319,3 +319,45 @@ def test_the_run_with_kills_in_place_of_power_losses_ends_at_the_cpu_limit(clock
     assert with_kills != finding.original
     assert with_kills not in plans
     assert "power loss" not in finding.kind
+
+
+def make_costly(clock, seconds_per_step, base=InMemory):
+    """Return a node that ticks, and whose steps advance the CPU clock."""
+
+    class Costly(base):
+        def step(self, given, now):
+            clock[0] += seconds_per_step()
+            return [*super().step(given, now), lab.Timer("again", 10)]
+
+    return Costly
+
+
+def test_one_slow_seed_does_not_use_up_the_hunt(clock):
+    started = []
+    seeds = (started.append(seed) or seed for seed in range(30))
+    report = hunt(make_costly(clock, lambda: 0 if started[-1] else 1), seeds=seeds, cpu=100)
+    assert report.findings
+    assert "the time for the run was over: seed 0" in str(report)
+
+
+def test_an_interrupted_seed_is_retried_before_the_hunt_holds(clock):
+    node = make_costly(clock, lambda: 1 if clock[0] < 20 else 0)
+    report = hunt(node, seeds=iter(range(3)), cpu=100, assumes=lab.Assumes(crash="never"))
+    assert (report.held, report.runs) == (True, 3)
+
+
+@pytest.mark.parametrize(("runs", "is_recorded"), [(1.1, False), (3.5, True)])
+def test_the_cpu_limit_covers_all_work_on_a_finding(clock, monkeypatch, runs, is_recorded):
+    node = make_costly(clock, lambda: 0.02)
+    (unlimited,) = hunt(node, budget=0).findings
+    limit = runs * 0.02 * unlimited.outcome.steps
+    monkeypatch.setattr(hashseed, "COMPARED_SEEDS", 4)
+    elsewhere = Mock(return_value=unlimited.outcome)
+    monkeypatch.setattr(run, "play_elsewhere", elsewhere)
+    clock[0] = 0
+    report = str(hunt(node, seeds=[unlimited.seed], cpu=limit))
+    assert clock[0] < limit + 1.5
+    assert elsewhere.call_count <= is_recorded
+    assert "not reduced, because the CPU time ran out" in report
+    assert "hash seed; the CPU time ran out" in report
+    assert ("steps not recorded" not in report) is is_recorded
