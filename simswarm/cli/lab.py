@@ -6,8 +6,8 @@ import importlib
 import json
 import os
 import sys
-from collections.abc import Sequence
-from contextlib import nullcontext, suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -35,6 +35,7 @@ from simswarm.userfiles import (
 )
 
 if TYPE_CHECKING:
+    from simswarm.experiments.lab.finding import Finding
     from simswarm.experiments.lab.grading.grader import Grade
     from simswarm.experiments.lab.report import Report
 
@@ -87,7 +88,7 @@ def hunt(
     if name and packages:
         raise InvalidUsage(f"--extensions is for Maelstrom; give {name} the attribute `extensions`")
     try:
-        with sigterm_interrupts():
+        with sigterm_interrupts(), _allow_imports_beside(Path(file)) if name else nullcontext():
             report = lab.hunt(
                 _load_class(Path(file), name) if name else lab.maelstrom(file, extensions=packages),
                 members=members,
@@ -100,13 +101,14 @@ def hunt(
                 keep_going=keep_going,
                 progress=say if state.progress else None,
             )
+            tests = [_make_test(finding, name) for finding in report.findings]
     except InvalidSpec as error:
         raise InvalidUsage(error.message.removeprefix("lab: ")) from error
     except KeyboardInterrupt as interrupt:
         for note in getattr(interrupt, "__notes__", ()):
             warn(*note.splitlines())
         raise
-    _report_hunt(report, out, Path(file), name)
+    _report_hunt(report, tests, out, Path(file), name)
     raise typer.Exit(FAILED if report.findings else OK if report.held else UNDECIDED)
 
 
@@ -115,6 +117,21 @@ def _fix_hash_seed() -> None:
     if state.owns_process and os.name == "posix" and not os.environ.get("PYTHONHASHSEED"):
         command = python_command(*sys.orig_argv[1:])
         os.execve(command[0], command, os.environ | {"PYTHONHASHSEED": "0"})
+
+
+@contextmanager
+def _allow_imports_beside(file: Path) -> Iterator[None]:
+    """Put a file's directory on the import path, after the lab has loaded its own dependencies."""
+    from simswarm.extras import MissingExtra
+
+    importlib.import_module("simswarm.experiments.lab.search")
+    with suppress(MissingExtra, ImportError):  # Only `lab.Process` needs greenlet and POSIX.
+        importlib.import_module("simswarm.experiments.lab.process.program")
+    original, sys.path = sys.path, [str(file.parent.absolute()), *sys.path]
+    try:
+        yield
+    finally:
+        sys.path = original
 
 
 def _load_class(file: Path, name: str) -> Any:
@@ -126,7 +143,6 @@ def _load_class(file: Path, name: str) -> Any:
         raise InvalidUsage(f"{file} is no Python file; write FILE.py:CLASS")
     if not file.stem.isidentifier() or file.stem in sys.modules:
         raise InvalidUsage(f"{file} can't be imported as {file.stem!r}; give the file another name")
-    sys.path.insert(0, str(file.parent.absolute()))
     try:
         module = importlib.import_module(file.stem)
     except MissingExtra:
@@ -140,7 +156,13 @@ def _load_class(file: Path, name: str) -> Any:
     return getattr(module, name)
 
 
-def _report_hunt(report: Report, out: Path, file: Path, name: str) -> None:
+def _make_test(finding: Finding, name: str) -> str:
+    if finding.hash_seed_runs >= 1:
+        say(f"repeating under other hash seeds: {finding.kind}")
+    return finding.as_test(name)
+
+
+def _report_hunt(report: Report, tests: Sequence[str], out: Path, file: Path, name: str) -> None:
     """Save a page and a test for each finding, and print the report."""
     folder = os.path.relpath(file.parent.resolve(), out.resolve())
     imports = (
@@ -150,18 +172,14 @@ def _report_hunt(report: Report, out: Path, file: Path, name: str) -> None:
     )
     header = f"# Found by simswarm lab hunt in {identify_file(file, out)!r}\n"
     findings = []
-    for finding in report.findings:
-        if finding.hash_seed_runs >= 1:
-            say(f"repeating under other hash seeds: {finding.kind}")
+    for finding, source in zip(report.findings, tests, strict=True):
         stem = _choose_stem(out, f"{name or file.stem}_{finding.name}", header)
         page, test = out / f"{stem}.html", out / f"test_{stem}.py"
         fields = {key: getattr(finding, key) for key in ("kind", "invariant", "count", "seed")}
         fields |= {"message": finding.outcome.message, "page": None, "test": None}
         with ByProduct("pages and tests"):
             finding.save_page(page)
-            write_file(
-                test, header + (imports + finding.as_test(name) if name else finding.as_test())
-            )
+            write_file(test, header + (imports + source if name else source))
             fields |= {"page": str(page), "test": str(test)}
         findings.append(fields)
     verdict = "violated" if findings else "held" if report.held else "undecided"

@@ -16,7 +16,7 @@ from typing import NamedTuple
 import cloudpickle
 
 from simswarm.experiments.hunt.raft.run import Outcome
-from simswarm.interpreter import python_command
+from simswarm.interpreter import child_import_path, python_command
 from simswarm.swarm.base.errors import FailedPrecondition
 
 COMPARED_SEEDS = 4
@@ -28,7 +28,10 @@ _CHILD = """
 import os, pickle, sys
 results = os.fdopen(os.dup(1), "wb")
 os.dup2(2, 1)
-sys.path[:] = pickle.load(sys.stdin.buffer)
+sys.path[:], lab_modules, node_path = pickle.load(sys.stdin.buffer)
+for name in lab_modules:
+    __import__(name)
+sys.path[:] = node_path
 with results:
     pickle.dump(pickle.load(sys.stdin.buffer)(), results)
 """
@@ -56,8 +59,12 @@ def play_elsewhere(play: Callable[[], Outcome], module: str, hash_seed: int) -> 
     Raises:
         FailedPrecondition: the node can't be passed to another process, or run there.
     """
+    # The node may need the current directory, so the child loads the lab before it gets that path.
+    lab_modules = [name for name in sys.modules if name.startswith(f"{__package__}.")]
     try:
-        request = pickle.dumps(sys.path) + _pickled(play, module)
+        request = pickle.dumps((child_import_path(), lab_modules, sys.path)) + _pickled(
+            play, module
+        )
     except Exception as error:
         raise FailedPrecondition(f"the node can't be sent to a new process: {error}") from error
     env = os.environ | {"PYTHONHASHSEED": str(hash_seed)}

@@ -52,3 +52,26 @@ def test_another_failure_gets_no_hash_seed():
 def test_the_report_says_if_the_hash_seed_cannot_be_checked():
     lock = threading.Lock()
     assert "not checked: if this run depends on" in str(lab.hunt(lambda setup: lock.release()))
+
+
+@pytest.mark.slow
+def test_a_hunt_runs_only_the_named_file_and_its_imports_from_the_current_directory(tmp_path):
+    for name in (
+        *sys.stdlib_module_names,
+        "greenlet",
+        "cloudpickle",
+        "msgspec",
+        "simswarm",
+        "rich",
+    ):
+        (tmp_path / f"{name}.py").write_text(f"open('{name}.executed', 'w'); raise SystemExit(9)")
+    (tmp_path / "sibling.py").write_text("def fail(*arguments): raise KeyError('planted')")
+    (tmp_path / "mine.py").write_text(
+        "import sibling\nfrom simswarm import lab\n"
+        "class Member(lab.Process): main = serve = sibling.fail"
+    )
+    command = [sys.executable, "-Pm", "simswarm", "lab", "hunt", "mine.py:Member"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
+    assert not list(tmp_path.glob("*.executed"))
+    assert "KeyError: 'planted'" in done.stdout, done.stderr
+    assert "not checked" not in done.stdout
