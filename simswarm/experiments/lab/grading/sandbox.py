@@ -121,6 +121,9 @@ class Sandbox:
 
     def _launch(self, command: list[str], *, isolated: bool) -> list[str]:
         is_python = bool(self._handin.node_class)
+        if isolated and os.path.isabs(command[0]):
+            # `../venv/bin/python` leads through a directory that the sandbox doesn't have.
+            command = [os.path.normpath(command[0]), *command[1:]]
         settings = {
             "command": command,
             "isolated": isolated,
