@@ -397,9 +397,10 @@ def test_packages_and_clones_are_hidden_under_every_name_but_python_is_not(tmp_p
 
 def test_a_hand_in_gets_no_memory_that_escapes_its_limit(isolation, grade):
     source = """
-import mmap, os
+import ctypes, mmap, os
+assert ctypes.CDLL(None).memfd_create(b"a", 0) == -1  # Some builds have no os.memfd_create.
 found = []
-attempts = "os.memfd_create('a')", "mmap.mmap(-1, 1)", "mmap.mmap(os.open('/dev/zero', 2), 1)"
+attempts = "mmap.mmap(-1, 1)", "mmap.mmap(os.open('/dev/zero', 2), 1)"
 for attempt in attempts:
     try:
         found += [(attempt, eval(attempt))]
