@@ -6,6 +6,7 @@ import os
 import shlex
 import time
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
@@ -109,6 +110,7 @@ def audit(
     data (a task starts without it), outage (until somebody acts) and blip (it heals by itself).
     """
     from simswarm.experiments.audit.auditor import Auditor
+    from simswarm.experiments.audit.earlier_override import read_earlier_override
     from simswarm.experiments.audit.subject import read_subject
     from simswarm.experiments.executor import open_workers
 
@@ -126,6 +128,8 @@ def audit(
     old = None if against is None else read(_files(against), on, variables, files)
     wanted = out / f"{subject.name}-{_identify_stack(out, files, on, env, env_file)}"
     _check_outputs(subject, wanted, fix, save)
+    if fix is not None:
+        subject = replace(subject, earlier_labels=read_earlier_override(fix).labels)
     warn_of_files(subject.warnings)
     with (
         sigterm_interrupts(),
@@ -260,12 +264,17 @@ def _show(report: Report, folder: Path | None, fail_on: Severity, seconds: float
 
 
 def _write_fixes(report: Report, subject: Subject, path: Path, nodes: Mapping[str, str]) -> None:
+    from simswarm.experiments.audit.earlier_override import read_earlier_override
     from simswarm.experiments.audit.saving import save_generated
     from simswarm.experiments.audit.showing import commands, override_file
 
     files = dict.fromkeys((*(source.document.file for source in subject.sources), str(path)))
     deploy = f"docker stack deploy {' '.join(f'-c {shlex.quote(file)}' for file in files)} STACK"
+    earlier = read_earlier_override(path)
+    earlier.require_protection(subject, report.changes)
     save_generated(path, override_file(report, deploy, nodes))
+    for warning in earlier.describe_new_labels(report.changes):
+        warn(warning)
     put_detail(
         f"wrote {path}" + ("; to deploy it:" if report.changes.override else ", without any fix")
     )

@@ -15,6 +15,7 @@ import pytest
 import simswarm
 from simswarm.cli.app import run
 from simswarm.experiments.audit import auditor
+from simswarm.experiments.audit.saving import save_generated
 from simswarm.scenario.shipped import shipped_folder
 from tests.runner.serve.served import served
 
@@ -170,3 +171,12 @@ def test_run_and_check_write_the_formats_of_pipelines(capsys):
         assert line.endswith("%0Adid you mean 'cluster'?")
     assert run(["plan", "stack.yml", "stack.yml", "--format", "junit"]) == 2
     assert "is for audit, run and check" in capsys.readouterr().err
+
+
+def test_a_service_that_is_scaled_to_zero_does_not_lose_its_pin(capsys):
+    pin = "    deploy: {placement: {constraints: [node.labels.db-data-1 == true]}}\n"
+    save_generated(Path("fixes.yml"), f"services:\n  db:\n{pin}")
+    Path("stack.yml").write_text(DB.replace("    image", "    deploy: {replicas: 0}\n    image"))
+    assert run([*AUDIT, "--fix", "fixes.yml"]) == 2
+    assert "db-data-1" in capsys.readouterr().err
+    assert pin in Path("fixes.yml").read_text()

@@ -29,10 +29,17 @@ from simswarm.experiments.audit.experiments import (
 from simswarm.experiments.audit.findings import Finding, Key, findings
 from simswarm.experiments.audit.fixes import UNSAFE, Changes, Proposal, changes, proposals
 from simswarm.experiments.audit.observation import Observation, observe
-from simswarm.experiments.audit.profiles import assumed_to_end, find_oversized, left_out, profiles
+from simswarm.experiments.audit.profiles import (
+    assumed_to_end,
+    find_oversized,
+    left_out,
+    profiles,
+    reduce_oversized,
+)
 from simswarm.experiments.audit.report import Entry, Fix, Report, assumptions, effects
 from simswarm.experiments.audit.subject import Subject, read_subject
 from simswarm.experiments.executor import process_pool, result_of
+from simswarm.scenario.loading.write import flow
 from simswarm.scenario.model.audit import Acceptance
 from simswarm.scenario.text.settings import FlagValue
 
@@ -225,8 +232,16 @@ def _prepare(subject: Subject) -> Examination:
         name: f"{reason}; list it under audit.one_shot, or write one_shot: [] to audit it (--on)"
         for name, reason in assumed_to_end(subject).items()
     }
+    oversized, reduced = find_oversized(subject), reduce_oversized(subject)
+    if reduced:
+        subject = subject.overridden(reduced, {}, subject.version)
     skipped |= find_oversized(subject)
     unchecked = [f"{name}, since it {reason}" for name, reason in skipped.items()]
+    unchecked += [
+        f"{name} as written, since it {oversized[name]}. Its results are for {flow(keys)}"
+        for name, keys in reduced.items()
+        if name not in skipped
+    ]
     return Examination(_setup(subject.without(skipped)), unchecked=unchecked)
 
 

@@ -48,6 +48,7 @@ _UPDATE = ("deploy", "update_config")
 _STOP_FIRST: Keys = {(*_UPDATE, "order"): "stop-first"}
 _SINCE = {"order": 4, "start_period": 4, "preferences": 3}
 """The minor version of the Compose format that has added a key."""
+_RELEASE_VARIABLE = re.compile("(?i)(TAG|VERSION|IMAGE|RELEASE|COMMIT|BUILD|SHA)(_|$)")
 _NOT_TWICE = "it may hold state, so two of its tasks must not run side by side"
 _IF_STATELESS = f"none: {_NOT_TWICE}. If it has none, say state: none under applications"
 _IF_SERVER = (
@@ -262,7 +263,7 @@ def _pins(setup: Setup, losing: Sequence[str]) -> Iterator[Pin]:
         if not nodes or not _can_pin_together(group, losing):
             continue
         assert setup.baseline is not None
-        label, now = _pin_label(setup, group[0]), setup.baseline.services[group[0].name].nodes
+        label, now = _choose_label(setup, group), setup.baseline.services[group[0].name].nodes
         # After an earlier audit, a node may have the label already.
         machines = setup.subject.scenario.cluster.machines
         labelled = [machine.name for machine in machines if label in dict(machine.labels)]
@@ -286,28 +287,47 @@ def _can_pin_together(group: Sequence[Profile], losing: Sequence[str]) -> bool:
     )
 
 
-def _pin_label(setup: Setup, profile: Profile) -> str:
+def _choose_label(setup: Setup, group: Sequence[Profile]) -> str:
     """Return a node label that no other stack gets, and that stays the same across releases.
 
     Node labels belong to the whole swarm, and the name under which the stack is deployed is
     unknown. So the label has a hash of the files' absolute paths, of the services (CI checks all
     projects out at one path), and of the variables (one file may serve staging and production).
+
+    The first digits cover only paths and variables. They show whether an earlier override belongs
+    to this deployment, whose label must stay, or was copied with the project to start another.
     """
-    subject = setup.subject
+    subject, profile = setup.subject, group[0]
     images = {name: service.spec.task.container.image for name, service in setup.profiles.items()}
-    identity = (
+    deployment = (
         [os.path.abspath(source.document.file) for source in subject.sources],
-        sorted((name, repository(image)) for name, image in images.items()),
         sorted(
             (name, value)
             for name, value in subject.scenario.variables.items()
-            if not is_secret(name, value) and not any(value in image for image in images.values())
+            if not is_secret(name, value) and not _names_release(name, value, images.values())
         ),
+    )
+    marker = f"-data-{_hash(deployment)[:4]}"
+    earlier = {label for member in group if (label := subject.earlier_labels.get(member.name))}
+    if len(earlier) == 1 and marker in (kept := earlier.pop()):
+        return kept
+    identity = (
+        deployment,
+        sorted((name, repository(image)) for name, image in images.items()),
         profile.name,
         sorted(map(str, profile.storage.local)),
     )
-    digest = hashlib.sha256(repr(identity).encode()).hexdigest()[:8]
-    return re.sub(r"[^a-z0-9_-]", "-", f"{profile.name}-data-{digest}".lower())
+    return re.sub(r"[^a-z0-9_-]", "-", f"{profile.name}{marker}{_hash(identity)[:6]}".lower())
+
+
+def _names_release(name: str, value: str, images: Iterable[str]) -> bool:
+    """Return True if a variable selects an image's version, rather than a stage: `app:staging`."""
+    is_version = _RELEASE_VARIABLE.search(name) is not None and any(map(str.isdigit, value))
+    return is_version and any(value in image for image in images)
+
+
+def _hash(value: object) -> str:
+    return hashlib.sha256(repr(value).encode()).hexdigest()
 
 
 def _readers(setup: Setup, writers: Sequence[Profile], node: str) -> Iterator[str]:

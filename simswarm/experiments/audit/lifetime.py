@@ -23,8 +23,12 @@ _SERVER_COMMAND = re.compile(
     r"^(exec |\S*entrypoint\S* )*(\S*/)?"
     r"(postgres|mysqld|mariadbd|mongod|etcd|memcached|nginx|httpd|haproxy|php-fpm)(\s|$)"
     r"|(^|[\s/])(g?unicorn|uvicorn|uwsgi|daphne|puma|serve|(\w+-|run)?server(\.\w+)?|start)(\s|$)"
+    r"|(^|[\s/])(worker(\.\w+)?|sidekiq|queue:work)(\s|$)"
 )
-_EXITS = re.compile(r"(^|\s)--(initialize(-insecure)?|repair|(run-)?once|version)(\s|$)|nginx -t")
+_EXITS = re.compile(
+    r"(^|\s)--(initialize(-insecure)?|repair|(run-)?once|version|burst|stop-when-empty)(\s|$)"
+    r"|nginx -t"
+)
 """Flags with which a server does one thing and exits."""
 
 
@@ -38,6 +42,7 @@ def runs_server_command(service: KnownService) -> bool:
         return False
     if not command or command.startswith("-"):
         return True
+    command = re.sub(r"\bcelery (-A|--app)[ =]\S+", "celery", command)
     # Only the words before the first flag name the program: not so in `psql -U postgres`.
     program = re.sub(r"^\S*sh -\w*c ", "", command).partition(" -")[0]
     return _SERVER_COMMAND.search(program) is not None and not _CHORE.search(program)

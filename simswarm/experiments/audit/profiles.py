@@ -26,7 +26,7 @@ from simswarm.scenario.loading.node_traits import nodes_of
 from simswarm.scenario.model import Flow
 from simswarm.scenario.model.applications import Application, Quorum
 from simswarm.scenario.services import KnownService, Services
-from simswarm.swarm.base.time import MINUTE, format_duration
+from simswarm.swarm.base.time import MINUTE, Duration, format_duration
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.specs import (
     Replicated,
@@ -146,24 +146,46 @@ def assumed_to_end(subject: Subject) -> dict[str, str]:
         return {}
     services, found = Services(subject.scenario), {}
     for name, profile in profiles(subject).items():
-        service, storage = services.by_name[name], profile.storage
-        state = subject.scenario.applications.get(name, Application()).state
-        has_data = (
-            storage.has_data_mount
-            or (storage.is_store and runs_server_command(service))
-            or state not in (None, "none")
-        )
+        service = services.by_name[name]
+        has_data = _has_data(subject, service, profile.storage)
         if profile.route is None and not has_data and (reason := guess_why_it_ends(service)):
             found[name] = reason
     return found
+
+
+def _has_data(subject: Subject, service: KnownService, storage: Storage) -> bool:
+    state = subject.scenario.applications.get(service.name, Application()).state
+    return (
+        storage.has_data_mount
+        or (storage.is_store and runs_server_command(service))
+        or state not in (None, "none")
+    )
+
+
+def reduce_oversized(subject: Subject) -> dict[str, Json]:
+    """Return smaller settings for each oversized service with data, so that it isn't skipped."""
+    services, oversized = Services(subject.scenario), find_oversized(subject)
+    reduced: dict[str, Json] = {}
+    for name, profile in profiles(subject).items():
+        if name in oversized and _has_data(subject, services.by_name[name], profile.storage):
+            keys = reduced[name] = {}
+            if (task_count(profile.spec.mode) or 0) > MAX_REPLICAS:
+                keys["deploy"] = {"replicas": 3}
+            if _time_to_first_probe(profile.spec) > MAX_FIRST_PROBE:
+                keys["healthcheck"] = {"interval": "1m"}
+    return reduced
+
+
+def _time_to_first_probe(spec: ServiceSpec) -> Duration:
+    health = spec.task.container.health
+    return 0 if health is None or health.is_off else first_health_result(health, 0)[0]
 
 
 def find_oversized(subject: Subject) -> dict[str, str]:
     """Return the services that would make every experiment exceed its limit, with the reason."""
     found = {}
     for spec in subject.scenario.services:
-        health, replicas = spec.task.container.health, task_count(spec.mode) or 0
-        first_probe = 0 if health is None or health.is_off else first_health_result(health, 0)[0]
+        replicas, first_probe = task_count(spec.mode) or 0, _time_to_first_probe(spec)
         if replicas > MAX_REPLICAS:
             found[spec.name] = (
                 f"has {replicas:,} replicas, and the limit is {MAX_REPLICAS}; "

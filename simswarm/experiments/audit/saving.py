@@ -78,13 +78,22 @@ def save_scenarios(scenarios: Mapping[str, str], folder: Path) -> Path:
     return folder
 
 
+def read_generated(path: Path) -> str:
+    """Read a file that an audit may replace, without making the file an input.
+
+    Raises:
+        Unreadable: The file isn't readable text.
+    """
+    with protecting_inputs():
+        return file_text(path).replace("\r\n", "\n")  # Git may convert line endings.
+
+
 def _belongs_to_user(path: Path) -> bool:
     file = real_path(path)
     if not os.path.isfile(file):
         return False
     try:
-        with protecting_inputs():  # Reading the checksum doesn't make the file an input.
-            text = file_text(file).replace("\r\n", "\n")  # Git may convert line endings.
+        text = read_generated(file)
     except Unreadable:
         return True
     return is_input(file) or text != _add_checksum(path.name, text.rpartition(_CHECKSUM)[0])

@@ -180,8 +180,9 @@ def commands(pins: Iterable[Pin], nodes: Nodes) -> Iterator[str]:
             names = " ".join(f"STACK_{service}" for service in pin.services)
             yield f"docker service ps --filter desired-state=running {names}    # shows NODE"
         if node is None and pin.services[1:]:
-            yield "# On different nodes they have different copies of the data: merge those first."
-        yield f"docker node ls --filter node.label={pin.label}    # must show no other node"
+            yield "# If they run on different nodes, merge their copies of the data first."
+        yield "# The next command must show no other node."
+        yield f"docker node ls --filter node.label={pin.label}"
         yield f"docker node update --label-add {pin.label}=true {shlex.quote(node or 'NODE')}"
 
 

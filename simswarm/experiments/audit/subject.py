@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from copy import deepcopy
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -65,6 +65,8 @@ class Subject:
     node_states: Sequence[Json] = ()
     """The events at 0 s that leave nodes drained, paused or down."""
     warnings: Sequence[str] = ()
+    earlier_labels: Mapping[str, str] = field(default_factory=dict)
+    """The node label of each service in the override that this audit replaces."""
 
     @property
     def name(self) -> str:

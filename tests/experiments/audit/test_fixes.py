@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 
+from simswarm.experiments.audit.earlier_override import read_earlier_override
 from simswarm.experiments.audit.experiments import Setup
 from simswarm.experiments.audit.fixes import changes, proposals
 from simswarm.experiments.audit.profiles import profiles
+from simswarm.experiments.audit.showing import override_file
 from simswarm.experiments.audit.subject import read_subject
+from simswarm.swarm.base.errors import FailedPrecondition
 from tests.experiments.audit.audited import HEALTH, subject_of
 
 CHECKS = ("broken-release", "deploy-loses-requests", "never-restarted", "single-replica")
@@ -75,6 +79,7 @@ def test_only_a_stateless_replica_that_fits_gets_a_second_task(
         app() | {"image": "postgres:16", "command": "psql -U postgres -f prices.sql"},
         app() | PORT | {"command": "certonly --standalone"},
         app(restart_policy={"max_attempts": 1}),
+        app() | {"command": "rq worker --burst", "healthcheck": HEALTH},
         app() | VOLUME,
         app() | DB | {"command": "vacuumdb postgres"},
         app() | {"image": "mongo:7", "command": "mongod --repair", "volumes": ["data:/data/db"]},
@@ -98,6 +103,7 @@ def test_a_possible_one_off_command_is_not_changed(tmp_path, service):
         (constrained("node.labels.zone == a"), False),
         (constrained("node.hostname == a", update_config={"order": "start-first"}), False),
         (constrained("node.hostname == a"), True),
+        (app() | {"command": "celery -A shop worker", "healthcheck": HEALTH}, True),
         (app(labels=PROXIED) | {"command": "node app.js --reload"}, True),
         (app() | PORT | {"volumes": ["./nginx.conf:/etc/nginx/nginx.conf"]}, True),
         (app() | PORT | {"command": "sh -c 'manage.py migrate && gunicorn shop'"}, True),
@@ -149,3 +155,44 @@ def test_a_pin_is_tried_on_the_node_that_has_its_label_already(tmp_path):
     label = pin_of(subject_of(tmp_path, {"app": DB})).label
     cluster = {"managers": 3, "workers": 2, "nodes": {"w2": {"labels": {label: "true"}}}}
     assert pin_of(subject_of(tmp_path, {"app": DB}, cluster=cluster)).node == "w2"
+
+
+def test_a_stage_in_an_image_tag_changes_the_label_but_a_version_does_not(tmp_path):
+    def label(tag):
+        return pin_of(read_subject([tmp_path / "stack.yml"], None, {'env["TAG"]': tag})).label
+
+    subject_of(tmp_path, {"app": DB, "web": {"image": "web:${TAG:-1}"}})
+    assert label("staging") != label("production")
+    assert label("v1.2") == label("v1.3")
+
+
+def write_override(directory, service=DB):
+    fixes = propose(subject_of(directory, {"app": service}), ["data-left-behind"])
+    report = SimpleNamespace(name="stack", changes=fixes, version="3.9")
+    (directory / "fixes.yml").write_text(override_file(report, "deploy", {}))
+    return read_earlier_override(directory / "fixes.yml")
+
+
+@pytest.mark.parametrize(("directory", "is_kept"), [(".", True), ("copy", False)])
+def test_a_changed_stack_keeps_its_label_and_a_copy_is_warned(tmp_path, directory, is_kept):
+    earlier = write_override(tmp_path)
+    (tmp_path / directory).mkdir(exist_ok=True)
+    subject = subject_of(tmp_path / directory, {"app": DB, "web": {"image": "web:1"}})
+    fixes = propose(replace(subject, earlier_labels=earlier.labels), ["data-left-behind"])
+    earlier.require_protection(subject, fixes)
+    assert (fixes.pins[0].label == earlier.labels["app"]) is is_kept
+    assert any(earlier.describe_new_labels(fixes)) is not is_kept
+
+
+def test_a_new_override_drops_only_what_the_data_no_longer_needs(tmp_path):
+    def replace_without_fixes(service):
+        earlier.require_protection(subject_of(tmp_path, {"app": service}), changes((), "3.9"))
+
+    start_first = {"update_config": {"order": "start-first"}}
+    earlier = write_override(tmp_path, DB | {"deploy": start_first})
+    replace_without_fixes(app())
+    replace_without_fixes(constrained(f"node.labels.{earlier.labels['app']} == true"))
+    with pytest.raises(FailedPrecondition, match=earlier.labels["app"]):
+        replace_without_fixes(constrained("node.labels.disk == ssd"))
+    with pytest.raises(FailedPrecondition, match="lack 'order: stop-first' of app"):
+        replace_without_fixes(constrained("node.hostname == a", **start_first))

@@ -113,3 +113,13 @@ def test_plan_refuses_more_replicas_than_it_can_simulate(tmp_path):
     subject_of(tmp_path, {"web": {"image": "nginx:1", "deploy": {"replicas": 100_000}}})
     with pytest.raises(ScenarioError, match=r"stack\.yml: web has 100,000 replicas"):
         plan_change(tmp_path / "stack.yml", tmp_path / "stack.yml")
+
+
+@pytest.mark.slow
+def test_an_oversized_service_with_data_is_audited_with_smaller_numbers(tmp_path):
+    app = {"image": "app:1", "volumes": ["data:/x"], "deploy": {"replicas": 1000}}
+    app["healthcheck"] = {"test": "true", "interval": "9999h"}
+    report = audited(tmp_path, {"app": app}, cluster={"managers": 1, "workers": 1})
+    assert report.findings[0].key == ("data-left-behind", "app")
+    assert report.unchecked[0].startswith("app as written, since it has 1,000 replicas")
+    assert report.changes.override == {}
