@@ -49,6 +49,8 @@ _LOSES_REQUESTS = "deploy-loses-requests"
 _OF_PINS = ("single-node", "patching")
 _PINNED = "it is down for as long as that node is, also while the node is patched"
 _LACK_OF_ROOM = ("no-room", "update-stuck", "never-starts")
+_MAX_TASKS_TO_VARY = 10
+"""Other start-up times only refine a finding, which is not worth minutes of work on many tasks."""
 
 
 @dataclass
@@ -135,7 +137,8 @@ class Auditor:
             more += exam.setup.after_patch(patched)
         losing = [one.service for one in exam.findings.values() if one.check == _LOSES_REQUESTS]
         for name, profile in exam.setup.profiles.items():
-            if varies and name in losing and not profile.is_start_time_known:
+            can_vary = not profile.is_start_time_known and profile.tasks <= _MAX_TASKS_TO_VARY
+            if varies and name in losing and can_vary:
                 more += [Release(name, "good", time) for time in START_TIMES]
         self._run(exam, more)
         return exam
