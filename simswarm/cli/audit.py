@@ -274,7 +274,7 @@ def _write_fixes(report: Report, subject: Subject, path: Path, nodes: Mapping[st
     earlier.require_protection(subject, report.changes)
     save_generated(path, override_file(report, deploy, nodes))
     for warning in earlier.describe_new_labels(report.changes):
-        warn(warning)
+        warn(f"warning: {warning}")
     put_detail(
         f"wrote {path}" + ("; to deploy it:" if report.changes.override else ", without any fix")
     )
