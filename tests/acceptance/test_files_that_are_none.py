@@ -65,4 +65,5 @@ def test_a_docker_command_that_reads_it_fails(special, tmp_path):
     done = simswarm.run(tmp_path / "secret.yaml")
     reason = "is a directory" if special == "folder" else special
     assert any(f"open special: {reason}".encode() in one.line() for one in done.records)
-    assert run(["replay", str(done.save(tmp_path / "x.swrun"))]) == 0
+    assert [premise.cause for premise in done.unmet_premises] == ["command"]
+    assert run(["replay", str(done.save(tmp_path / "x.swrun"))]) == 3

@@ -133,7 +133,7 @@ def test_gossip_that_never_settles_is_reported(monkeypatch):
         ("run s.yaml --format junit", 'errors="1"'),
         ("run s.yaml --format github", "::error file=s.yaml,line=5"),
         ("run s.yaml --fork-at 2s --with 'crash: followers'", "UNDECIDED  event 'fork'"),
-        ("sweep s.yaml --seeds 1..1 -j 1", "event 'up'"),
+        pytest.param("sweep s.yaml --seeds 1..1 -j 1", "event 'up'", marks=pytest.mark.slow),
     ],
 )
 def test_commands_name_the_event(command, text, tmp_path, monkeypatch, capsys):
@@ -141,6 +141,11 @@ def test_commands_name_the_event(command, text, tmp_path, monkeypatch, capsys):
     (tmp_path / "s.yaml").write_text(write_scenario(TYPO, expect="leader_elected: 5s"))
     assert run_command(shlex.split(command)) == 3
     assert text in capsys.readouterr().out
+
+
+def test_a_test_fails_if_an_expectation_is_undecided():
+    with pytest.raises(AssertionError, match="the run ended before"):
+        simulate(write_scenario(expect="eventually: time > 20, within: 1m"))
 
 
 def test_tests_pages_and_validations_name_the_event():

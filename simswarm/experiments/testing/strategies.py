@@ -256,7 +256,8 @@ def simulate(
 
     Raises:
         AssertionError: an invariant or expectation did not hold, or an event without `may_fail`
-            did not take effect; the message says which.
+            did not take effect; the message says which. Unless the scenario is generated, an
+            undecided expectation counts too.
     """
     if isinstance(scenario, Drawn):
         save_if_test_fails(scenario)
@@ -264,7 +265,11 @@ def simulate(
     else:
         done = run(scenario, seed, shares_objects=False)
         save_if_test_fails(_FinishedRun(done))
-    if check and (wrong := broken(done)):
+    wrong = broken(done)
+    if not isinstance(scenario, Drawn):  # random faults may leave no way to recover
+        undecided = (result for result in done.expectations if result.verdict == "undecided")
+        wrong += [f"{result.name}: {result.message}" for result in undecided]
+    if check and wrong:
         guesses = [f"guess: {line}" for line in done.guess_lines()]
         raise CheckFailed("\n".join([f"verdict: {done.verdict}", *wrong, *guesses]))
     return done
