@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from simswarm.cli.exits import InvalidUsage
+from simswarm.cli.latest import list_runs
 from simswarm.cli.state import warn
 
 if TYPE_CHECKING:
@@ -51,10 +52,10 @@ def reporting_damage(*bundles: Bundle) -> Iterator[None]:
 
 
 def newest(count: int) -> list[Bundle]:
-    """Return the newest bundles of the default folder, oldest first."""
-    from simswarm.runner.results.bundle import DEFAULT_FOLDER, SUFFIX
+    """Return the newest bundles, oldest first."""
+    from simswarm.runner.results.bundle import DEFAULT_FOLDER
 
-    paths = sorted(DEFAULT_FOLDER.glob(f"*{SUFFIX}"), key=lambda path: path.stat().st_mtime_ns)
+    paths = list_runs()
     if len(paths) < count:
         found = "is only 1 bundle" if len(paths) == 1 else f"are only {len(paths)} bundles"
         raise InvalidUsage(f"there {found} in {DEFAULT_FOLDER}")

@@ -1,6 +1,6 @@
-"""Finds the latest sweep or run for `simswarm plot last`.
+"""Finds the latest sweep or run for the argument `last`.
 
-A sweep may be anywhere (`--out`), so `simswarm sweep` records its directory in a file.
+With `--out` a result may be anywhere, so the command records its path in a file.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from simswarm.cli.exits import InvalidUsage
 from simswarm.userfiles import read_file, write_file
 
 LAST_SWEEP = Path(".simswarm/last-sweep")
+LAST_RUN = Path(".simswarm/last-run")
 
 
 def remember_sweep(directory: Path) -> None:
@@ -21,27 +22,48 @@ def remember_sweep(directory: Path) -> None:
         write_file(LAST_SWEEP, _identify(directory))
 
 
+def remember_run(bundle: Path) -> None:
+    """Record a bundle that `--out` has placed, so that `last` doesn't take an older result."""
+    with suppress(OSError):
+        # Without this directory there is no older result, and `--out` leaves nothing behind.
+        if LAST_RUN.parent.is_dir():
+            write_file(LAST_RUN, _identify(bundle))
+
+
+def list_runs() -> list[Path]:
+    """Return the bundles of the default directory and the recorded bundle, oldest first."""
+    from simswarm.runner.results.bundle import DEFAULT_FOLDER, SUFFIX
+
+    bundles = list(DEFAULT_FOLDER.glob(f"*{SUFFIX}"))
+    if (recorded := _recall(LAST_RUN)) and not any(map(recorded.samefile, bundles)):
+        bundles.append(recorded)
+    return sorted(bundles, key=lambda path: path.stat().st_mtime_ns)
+
+
 def find_latest(*, sweeps: bool, runs: bool) -> Path:
     """Return the latest sweep's directory or run bundle, among the kinds that are enabled.
 
     Raises:
         InvalidUsage: there is none.
     """
-    from simswarm.runner.results.bundle import DEFAULT_FOLDER, SUFFIX
-
-    bundles = DEFAULT_FOLDER.glob(f"*{SUFFIX}") if runs else ()
-    written = {path: path.stat().st_mtime_ns for path in bundles}
-    with suppress(OSError, ValueError):
-        record = read_file(LAST_SWEEP, 10_000)
-        directory = Path(os.fsdecode(record.partition(b" ")[2]))
-        if sweeps and record == _identify(directory):
-            written[directory] = LAST_SWEEP.stat().st_mtime_ns
+    written = {path: path.stat().st_mtime_ns for path in list_runs()} if runs else {}
+    if sweeps and (directory := _recall(LAST_SWEEP)):
+        written[directory] = LAST_SWEEP.stat().st_mtime_ns
     if not written:
         wanted = " or ".join(name for name, is_on in (("sweep", sweeps), ("run", runs)) if is_on)
         raise InvalidUsage(f"last: found no {wanted} in this directory; start one, or give a path")
     return max(written, key=written.__getitem__)
 
 
-def _identify(directory: Path) -> bytes:
+def _recall(file: Path) -> Path | None:
+    with suppress(OSError, ValueError):
+        record = read_file(file, 10_000)
+        path = Path(os.fsdecode(record.partition(b" ")[2]))
+        if record == _identify(path):
+            return path
+    return None
+
+
+def _identify(path: Path) -> bytes:
     # With the inode number, a record in a cloned project can't direct the figures elsewhere.
-    return b"%d %b" % (directory.stat().st_ino, os.fsencode(directory))
+    return b"%d %b" % (path.stat().st_ino, os.fsencode(path))

@@ -98,9 +98,14 @@ def _of_sweep(folder: Path, kind: str, metric: str | None, by: str | None) -> tu
     from simswarm.report.sample import censoring_notes
 
     table = _read_table(folder)
-    name = metric or next(iter(table.measures), "")
+    if not table.measures:
+        raise InvalidUsage(
+            f"{folder}: this sweep measured nothing; add an expectation such as `converged`, "
+            "or list expectations under `sweep.measure`"
+        )
+    name = metric or table.measures[0]
     if name not in table.measures:
-        measured = ", ".join(table.measures) or "nothing"
+        measured = ", ".join(table.measures)
         raise InvalidUsage(f"--metric {name}: this sweep measured {measured}")
     varied = f"the grid varies {', '.join(table.grid) or 'nothing'}"
     if by is not None and by not in table.grid:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from simswarm.cli.exits import NOT_DETERMINISTIC, VERDICTS, InvalidUsage, RunCrashed, guarded
+from simswarm.cli.latest import remember_run
 from simswarm.cli.progress import activity, simulated_time
 from simswarm.cli.state import put_detail, say, state
 from simswarm.cli.variables import (
@@ -295,7 +296,9 @@ def _save(done: Run, out: Path | None, trace: Path | None, meta: dict[str, Any])
     try:
         with activity("saving the run"), interruptible(lambda *_: None):
             with ByProduct("the run's bundle") as bundle:
-                done.save(folder=out or DEFAULT_FOLDER, **meta)
+                path = done.save(folder=out or DEFAULT_FOLDER, **meta)
+                if out is not None:
+                    remember_run(path)
             with ByProduct("the trace") as trace_file:
                 if trace is not None:
                     write_trace(trace, done.records)

@@ -66,6 +66,11 @@ def sweep(
     require_swarm(scenario)
     planned = plan(scenario, read_seeds(seeds), read_grid(grid, scenario, given) if grid else None)
     warn_of_files((*planned.file_warnings, *planned.notes))
+    for path in scenario.sweep.grid if scenario.sweep else ():
+        if path not in planned.paths:
+            warn(f"warning: --grid replaces the scenario's grid, so {path} is not varied")
+        elif path in given:
+            warn(f"warning: the scenario's grid overrides {path}; use --grid to choose its values")
     folder = out or SWEEPS / f"{scenario.name}-{short_id(planned.parameters)}"
     with locked_folder(folder) if out else default_journal_folder(folder, folder) as locked:
         running = Sweep(planned, folder, saves=locked is not None)
@@ -180,7 +185,8 @@ def _report(running: Sweep, paths: list[Path], asked: Sequence[str], out: Path |
             say(f"bug in simswarm at seed {row['seed']}: {row['error']}", style="bold red")
     if paths:
         put_detail(f"wrote {', '.join(str(path) for path in paths)}")
-        put_detail(f"look  simswarm plot {running.folder}", wrap=False)
+        if running.plan.measures:
+            put_detail(f"look  simswarm plot {running.folder}", wrap=False)
     elif out is not None:
         raise InvalidUsage(f"the sweep has ended, but its tables weren't saved in {out}")
     if verdicts.get("bug"):

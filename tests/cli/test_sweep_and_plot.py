@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from simswarm.cli.app import run
+from simswarm.cli.bundles import open_bundle
 from simswarm.cli.exits import InvalidUsage
 from simswarm.cli.grid import read_grid
 from simswarm.cli.latest import LAST_SWEEP, find_latest, remember_sweep
@@ -71,6 +72,23 @@ def test_the_printed_command_repeats_a_row_and_plot_takes_the_latest_result(caps
     assert run(sweep) == 1
     assert run(["plot", "last"]) == 0
     assert Path("out/converged-ecdf.png").exists()
+
+
+def test_last_is_a_run_that_was_saved_elsewhere():
+    assert run(["run", "slow.yaml", "--until", "20s"]) == 1
+    assert run(["run", "slow.yaml", "--until", "20s", "--out", "elsewhere"]) == 1
+    (bundle,) = Path("elsewhere").iterdir()
+    assert find_latest(sweeps=True, runs=True) == open_bundle("last").path == bundle
+
+
+@pytest.mark.parametrize(
+    ("option", "warning"),
+    [("--grid=cluster.workers=0", "until is not varied"), ("--set=until=2s", "overrides until")],
+)
+def test_a_conflict_with_the_scenarios_grid_is_reported(option, warning, capsys):
+    Path("slow.yaml").write_text(SLOW_PULL + "sweep: {seeds: 1..1, grid: {until: [1s]}}")
+    run(["sweep", "slow.yaml", "-j1", option])
+    assert warning in capsys.readouterr().err
 
 
 def test_the_record_of_a_copied_project_is_ignored():
