@@ -690,7 +690,7 @@ def measure_late_times(scenario: Scenario, run: Run) -> list[ExpectationResult]:
     unknown = [
         result.name
         for result in run.expectations
-        # a latency is unknown because requests failed, and a longer run doesn't change that
+        # availability is measured over a window, which must remain that of `run`
         if result.waited is not None and result.verdict == "fail" and result.kind != "availability"
     ]
     if not unknown or run.until is not None:

@@ -28,8 +28,10 @@ class Axis(NamedTuple):
         return self.title.startswith("seconds ") or self.title.endswith(" in seconds")
 
 
-def measures_time_until(check: expect.Check) -> bool:
-    """Return True if an expectation measures the time until a state is reached."""
+def measures_duration(check: expect.Check) -> bool:
+    """Return True if an expectation measures a downtime, or the time until a state is reached."""
+    if isinstance(check, expect.Availability):
+        return check.measures_downtime
     if isinstance(check, expect.Running | expect.Spread | expect.Placement):
         return not is_held(check)
     return isinstance(check, expect.Reached | expect.Eventually)

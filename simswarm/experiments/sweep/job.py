@@ -201,7 +201,8 @@ def _duration(expectation: Mapping[str, Any]) -> tuple[float | None, float | Non
         return None, expectation.get("waited")
     value = expectation["measured"]
     if isinstance(value, int | float) and not isinstance(value, bool):
-        return float(value), None
+        bound = expectation.get("waited")  # of a downtime that hasn't ended
+        return (float(value), None) if bound is None else (None, bound)
     if expectation["kind"] == "leader_elected" and expectation["verdict"] == "pass":
         return 0.0, None  # no election was needed
     return None, expectation.get("waited")

@@ -320,7 +320,9 @@ def _verdicts(scenario: Scenario, run: Run) -> Verdicts:
         if result.kind in KINDS:  # not `begin` and `deployed`, which only some runs have
             holds = result.verdict == "pass" and not run.unmet_premises
             if isinstance(result.measured, float) and not result.partial:
-                found[result.name] = Reading(holds, result.measured, is_lower_bound=False)
+                found[result.name] = Reading(
+                    holds, result.measured, is_lower_bound=result.waited is not None
+                )
             else:
                 bound = None if result.verdict == "pass" else result.waited
                 found[result.name] = Reading(holds, bound, is_lower_bound=bound is not None)

@@ -28,7 +28,7 @@ from msgspec.structs import replace
 
 from simswarm.experiments.executor import result_of
 from simswarm.experiments.journal import Journal, Row, run_parameters
-from simswarm.experiments.sweep.axes import measures_time_until
+from simswarm.experiments.sweep.axes import measures_duration
 from simswarm.experiments.sweep.job import (
     BUG,
     COUNTS,
@@ -173,7 +173,7 @@ def _measures(scenario: Scenario, asked: Sequence[str] | None) -> tuple[str, ...
     if asked is None:
         asked = [kind for kind in ("converged", "leader_elected") if kind in by_kind]
         for expectation, name in zip(scenario.expect, names, strict=True):
-            if measures_time_until(expectation.check) and name not in (*COLUMNS, *COUNTS):
+            if measures_duration(expectation.check) and name not in (*COLUMNS, *COUNTS):
                 asked.append(expectation.kind if by_kind[expectation.kind] == [name] else name)
     chosen = [one.name for one in scenario.expect]
     found: dict[str, None] = {}

@@ -161,6 +161,8 @@ def _outcome(found: Json) -> Outcome:
     is_partial = bool(found.get("partial"))
     value = None if is_partial or found["verdict"] == "undecided" else _number(found["measured"])
     at, waited = _number(found["at"]), _number(found.get("waited"))
+    if waited is not None and found["verdict"] == "fail":
+        value = None  # a downtime that hasn't ended
     return Outcome(found["verdict"], value, str(found["message"]), at, waited, is_partial)
 
 

@@ -78,6 +78,7 @@ class Available(AlwaysChecker):
         self._inferred = Downtime()
         """By its containers and its dependencies; it counts if no flow measures the service."""
         self._is_finished = False
+        self._is_down_at_end = False
         self._latencies: dict[str, list[Duration]] = {}
         """By flow, in ascending order; empty until the run has ended."""
 
@@ -157,7 +158,17 @@ class Available(AlwaysChecker):
             one.failures.read(self._period, is_final=True)
             if self.check.latency is not None:
                 self._latencies[one.name] = one.log.latencies(self._period)
+        self._is_down_at_end = self._is_still_down(now)
         super().finish(now)
+
+    def _is_still_down(self, now: Instant) -> bool:
+        """Return True if a downtime continues, and a longer run would count more of it."""
+        if not self.has_evaluated or not self.view.event_times.ends_with_run(self.window):
+            return False
+        flows = self._flows
+        return (self._own if flows else self._inferred).since is not None or any(
+            watched.failures.is_ongoing(now, watched.flow.timeout) for watched in flows
+        )
 
     @property
     def _downtime(self) -> Downtime:
@@ -190,6 +201,13 @@ class Available(AlwaysChecker):
         if not is_down:
             return None
         return 0 if self.verdict is not None else self.check.max_downtime or 0
+
+    def is_measuring(self) -> bool:
+        """Return True while the measured value is a downtime that hasn't ended."""
+        if not self.has_evaluated or not self.check.measures_downtime:
+            return False
+        self._read_requests()
+        return self._is_still_down(self.view.now)
 
     def requests_under_way(self, end_of_run: Instant) -> int:
         """Count the window's requests that haven't ended; 0 if the run ends before the window."""
@@ -275,9 +293,17 @@ class Available(AlwaysChecker):
             self.message += f"; {NO_CAPACITY}"
 
     def outcome(self) -> ExpectationResult:
-        """Return the result. A percentile that falls on a failed request has no value, so give the
-        clients' timeout as the time that was waited."""
+        """Return the result, with a lower bound if the measured time is unknown.
+
+        The bound is the downtime so far if it hasn't ended, or the clients' timeout for a
+        percentile that falls on a failed request.
+        """
         outcome = super().outcome()
+        if self._is_down_at_end and isinstance(self.measured, float):
+            if self.check.max_downtime is not None:
+                outcome = replace(outcome, message=f"{outcome.message}; still down at the end")
+            if self.check.measures_downtime:
+                return replace(outcome, waited=self.measured)
         if self.verdict == "undecided" or self.measured is not None or not self._latencies:
             return outcome
         return replace(outcome, waited=max(one.flow.timeout for one in self._flows) / 1e9)

@@ -64,11 +64,21 @@ class FailureSeries:
                 self.since = None
             self._last = sent
 
+    def is_ongoing(self, now: Instant, timeout: Duration) -> bool:
+        """Return True if the flow still uses the service, and its latest requests are an outage."""
+        has_stopped = now - self._last > timeout + PAUSE_INTERVALS * self._interval
+        if self.since is None or has_stopped:
+            return False
+        return self._is_outage(self._last - self.since)
+
+    def _is_outage(self, lasted: Duration) -> bool:
+        return lasted >= RESOLUTION_OF_ZERO or self._length >= OUTAGE_REQUESTS
+
     def _on_failure(self, sent: Instant) -> None:
         has_paused = sent - self._last > PAUSE_INTERVALS * self._interval
         if self.since is None or has_paused or self._log.missed((self._last, sent)):
             self.since, self._length = sent, 0
         self._length += 1
         lasted = sent - self.since
-        if self._limit or lasted >= RESOLUTION_OF_ZERO or self._length >= OUTAGE_REQUESTS:
+        if self._limit or self._is_outage(lasted):
             self.longest = max(self.longest, lasted)

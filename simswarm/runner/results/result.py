@@ -56,7 +56,7 @@ def overall(
 
 def expectation_json(outcome: ExpectationResult) -> Json:
     """Return an expectation's result as JSON. `seen_by`: managers or engines, where the two may
-    differ; `waited`: only if the expected state never came; `partial`: only if true."""
+    differ; `waited`: the lower bound of an unfinished time; `partial`: only if true."""
     found: Json = {**msgspec.structs.asdict(outcome), "at": seconds(outcome.at)}
     if not outcome.seen_by:
         del found["seen_by"]

@@ -114,6 +114,11 @@ class Availability(ShorthandModel):
         return self
 
     @property
+    def measures_downtime(self) -> bool:
+        """True if `max_downtime` is the only limit; any other limit is measured instead."""
+        return self.max_downtime is not None and self.min is None and not self.has_request_limits
+
+    @property
     def has_request_limits(self) -> bool:
         """True if it has a limit that only requests can measure."""
         limits = self.failed_requests, self.broken_connections, self.latency

@@ -22,6 +22,7 @@ stack: {services: {web: {image: web}}}
 images: {web: {pull: 90s, start: 1s}}
 expect: [{converged: {within: 10s}}]
 """
+DOWNTIME = {"availability": {"service": "web", "max_downtime": "5s"}}
 LATE = pytest.approx(91, abs=1)
 
 
@@ -48,6 +49,39 @@ def test_a_sweep_runs_until_the_time_is_known(expectation):
 def test_an_explicit_end_is_kept_and_the_bound_excludes_the_stability_window():
     row = sweep_row(until="94s")
     assert (row["simulated_seconds"], row["converged"], row["converged.waited"]) == (94, None, 89)
+
+
+def test_a_sweep_runs_until_a_downtime_ends():
+    listening = 93  # 2 s after the start
+    assert sweep_row(expect=[DOWNTIME])["availability"] == pytest.approx(listening, abs=1)
+
+
+def test_a_downtime_that_outlasts_the_run_is_a_lower_bound():
+    text = SLOW_PULL.replace("{converged: {within: 10s}}", str(DOWNTIME)) + "until: 30s"
+    run = ScenarioRunner(load_scenario(text)).run()
+    assert run.expectations[0].message.endswith("still down at the end")
+    assert measure(run.result, "availability") == (None, 30)
+    assert judge_run(text, Cell(()), 1) == {"web available": (False, 30, True)}
+    (prediction,) = predictions(load_scenario(text), simulate_here(text, [1]), [], {})
+    assert simulated_text(prediction) == "fail > 30 s"
+
+
+def test_a_downtime_in_a_fixed_window_is_exact():
+    row = sweep_row(expect=[{"availability": {**DOWNTIME["availability"], "during": "0s..20s"}}])
+    assert (row["availability"], row.get("extended_until")) == (20, None)
+
+
+@pytest.mark.parametrize(
+    ("until", "column"), [("60s", "availability.waited"), (None, "availability")]
+)
+def test_the_downtime_of_a_flow_is_censored_while_its_requests_fail(until, column):
+    row = sweep_row(
+        stack={"services": {"web": {"image": "web", "ports": ["80:80"]}}},
+        traffic=[{"name": "users", "to": "web", "rate": "2/s"}],
+        expect=[{"availability": {"flow": "users", "max_downtime": "5s"}}],
+        until=until,
+    )
+    assert row[column] == pytest.approx(60 if until else 93, abs=2)
 
 
 def test_the_extension_is_limited():
