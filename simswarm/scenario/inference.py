@@ -27,6 +27,7 @@ from simswarm.scenario.model import Flow, Scenario
 from simswarm.scenario.model.applications import Application, Call, Quorum
 from simswarm.scenario.services import KnownService, Services
 from simswarm.swarm.base.time import format_duration
+from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.secrets_configs import fingerprint
 from simswarm.swarm.model.specs import RestartCondition, RestartPolicy, ServiceSpec
 from simswarm.swarm.model.volumes import node_data
@@ -36,6 +37,13 @@ ONE_SHOT = re.compile(r"migrat|(^|[^a-z])(init|seed|setup|bootstrap)($|[^a-z])")
 DATA_FOLDER = re.compile(r"^/(var/lib/(?!docker|containerd)|var/opt/|bitnami/)|/(data|db)/?$")
 """The places in a container where programs keep data. Bind mounts elsewhere mostly hold
 configuration or logs."""
+_DATA_SERVER = re.compile(
+    "postgres(ql)?|postgis|timescaledb|pgvector|mysql(-server)?|mariadb|mongo(db)?|redis|valkey"
+    "|memcached|rabbitmq|nats|minio|elasticsearch|opensearch"
+)
+"""Images that answer requests without calling other programs."""
+_WEB_SERVERS = ("nginx", "nginxinc/nginx-unprivileged", "httpd", "caddy", "traefik")
+"""Whole repository names, because a user's own `shop/nginx` may contain an application."""
 
 Graph = dict[str, list[str]]
 """By service: the services that it calls."""
@@ -99,6 +107,38 @@ def named_hosts(spec: ServiceSpec, services: Services) -> Iterator[Mention]:
         }
         if name := hidden.get(mention.host):
             yield mention._replace(host=name, address=name)
+
+
+def find_used_hosts(spec: ServiceSpec, services: Services) -> Iterator[Mention]:
+    """Yield the mentions of services in a spec, except those meant for another program.
+
+    Stacks often give one `env_file` to all services. That doesn't make Postgres a client of
+    `REDIS_HOST`, or nginx a client of `DATABASE_URL`.
+    """
+    image = repository(spec.task.container.image)
+    for mention in named_hosts(spec, services):
+        is_implausible = _is_data_server(spec) or (
+            image in _WEB_SERVERS
+            and all(_is_data_server(callee.spec) for callee in services.named(mention.host))
+        )
+        if not (is_implausible and _is_shared(mention.place, spec, services)):
+            yield mention
+
+
+def _is_data_server(spec: ServiceSpec) -> bool:
+    name = repository(spec.task.container.image).rpartition("/")[2]
+    return _DATA_SERVER.fullmatch(name) is not None
+
+
+def _is_shared(variable: str, spec: ServiceSpec, services: Services) -> bool:
+    """Return True if a service with another image has the same value of a spec's variable."""
+    own = spec.task.container
+    entries = {entry for entry in own.env if entry.startswith(f"{variable}=")}
+    containers = (version.task.container for service in services for version in service.versions)
+    return any(
+        entries.intersection(other.env) and repository(other.image) != repository(own.image)
+        for other in containers
+    )
 
 
 def path_between(graph: Mapping[str, Sequence[str]], start: str, end: str) -> list[str]:
@@ -360,7 +400,7 @@ class _Inference:
     def _evidence(self, caller: KnownService) -> Iterator[_Evidence]:
         services = self._services
         for spec in caller.versions:
-            for mention in named_hosts(spec, services):
+            for mention in find_used_hosts(spec, services):
                 # calls hold for the whole run, so a later version adds none to a later service
                 is_there = any(
                     one.created <= caller.created for one in services.named(mention.host)

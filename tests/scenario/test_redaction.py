@@ -90,3 +90,19 @@ def test_requests_fail_without_a_database_that_only_a_secret_names():
     run = simswarm.run(scenario)
     assert run.verdict == "fail"
     assert simswarm.run(load_locked(run.lock())).digest == run.digest
+
+
+@pytest.mark.parametrize("proxy_image", ["nginx:1", "shop/nginx:1"])
+def test_a_shared_env_file_does_not_make_every_service_a_client(tmp_path, proxy_image):
+    (tmp_path / ".env").write_text(f"DATABASE_URL={URL}\nREDIS_HOST=cache\nUPSTREAM=web\n")
+    images = {"proxy": proxy_image, "web": "w:1", "db": "postgres:16", "cache": "redis:7"}
+    services = {name: {"image": image, "env_file": ".env"} for name, image in images.items()}
+    services["proxy"]["ports"] = ["80:80"]
+    services["replica"] = {"image": "redis:7", "environment": ["MASTER_HOST=cache"]}
+    scenario = load({}, stack={"services": services}, traffic=[{"to": "proxy", "rate": "1/s"}])
+    applications = infer(scenario).applications
+    assert {name: {call.to for call in found.calls} for name, found in applications.items()} == {
+        "proxy": {"web"} if proxy_image == "nginx:1" else {"web", "db", "cache"},
+        "web": {"db", "cache"},
+        "replica": {"cache"},
+    }

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from simswarm.problems import Problem, did_you_mean
-from simswarm.scenario.inference import Inferred, flow_targets, infer, named_hosts, path_between
+from simswarm.scenario.inference import Inferred, find_used_hosts, flow_targets, infer, path_between
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.model import Flow, Scenario
 from simswarm.scenario.model.applications import Application, Quorum
@@ -227,7 +227,8 @@ def _hosts_apart(reading: Reading, inferred: Inferred, services: Services) -> It
             if spec.name in applications and applications[spec.name].calls is not None:
                 continue
             calls = inferred.applications.get(spec.name, Application()).calls or ()
-            for host, mention in {one.host: one for one in named_hosts(spec, services)}.items():
+            used = {mention.host: mention for mention in find_used_hosts(spec, services)}
+            for host, mention in used.items():
                 if caller not in services.named(host) and not services.resolved(host, caller):
                     message = f"'{host}' is on no network of '{spec.name}' ({mention.evidence})"
                     hint = f"no call is inferred; {_COMMON_NETWORK}"
