@@ -410,6 +410,8 @@ class _Loader:
             stacks = StackReader(self._document, settings._replace(variables=environment.values))
             prepared = stacks.replace(unread)
             stacks.problems = environment.merged(stacks.problems, with_real_values)
+        if self._named.is_untrusted:
+            stacks.problems = list(map(environment.withhold_values, stacks.problems))
         stacks.remarks += environment.remarks
         own = prepared.get("env")
         if isinstance(own, dict) or environment.variables:

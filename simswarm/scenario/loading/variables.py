@@ -33,16 +33,20 @@ from simswarm.scenario.model.environment import (
     BadLine,
     Variable,
     is_password,
+    looks_generated,
     parse_env_file,
     read_variable,
 )
 from simswarm.scenario.model.stack import Stack
+from simswarm.scenario.redaction import redact
 from simswarm.scenario.text.files import NamedFiles, Unreadable
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.yamltext import Path
 
 Report = Callable[[str, str, Path], Problem]
 """Creates a problem from an error code, a message, and the path of the wrong value."""
+_SHORTEST_SECRET = 6
+"""Shorter values would match other words of an error message."""
 
 
 class Environment(NamedTuple):
@@ -93,7 +97,9 @@ class Environment(NamedTuple):
             if not variable.sha256 or name not in needed:
                 continue
             warning = f"{name} looks like a secret, so {needed[name]} gets a placeholder"
-            named.warnings[f"{warning}; rename the variable if it is no secret"] = name
+            named.warnings[f"{warning}; if it is no secret, end its name with _NAME or _PATH"] = (
+                name
+            )
             if not variable.is_hidden:
                 # A path must stay a path, or a bind mount would become a volume. The prefix keeps
                 # a fingerprint of six decimal digits from being accepted as a number.
@@ -127,8 +133,7 @@ class Environment(NamedTuple):
     def _explained(self, problem: Problem) -> Problem:
         """Add a hint to an error in a stack file that quotes a fingerprint: bundles contain it in
         place of a value that looks secret."""
-        line = problem.excerpt[-1][1] if problem.excerpt else ""
-        marked = re.findall(r"\$\{?(\w+)", line[problem.column - 1 :][: problem.length])
+        marked = _find_marked_variables(problem)
         for name, one in self.variables.items():
             is_cause = one.value in problem.message or (
                 HIDDEN_PREFIX in one.value and name in marked
@@ -137,6 +142,35 @@ class Environment(NamedTuple):
                 hint = f"'{one.value}' stands for {name}, which looks like a secret: rename it"
                 return problem._replace(hint=hint)
         return problem
+
+    def withhold_values(self, problem: Problem) -> Problem:
+        """Name the variables that an error is about, instead of quoting their values.
+
+        A value that doesn't fit its place may be an unrecognized secret.
+        """
+        names = {
+            variable.value: f"${{{name:.100}}}"
+            for name in _find_marked_variables(problem)
+            if (variable := self.variables.get(name))
+            and not variable.is_hidden
+            and len(variable.value) >= _SHORTEST_SECRET
+        }
+        if not names:
+            return problem
+        # One pass, because a name may contain the value of another variable.
+        pattern = re.compile("|".join(map(re.escape, sorted(names, key=len, reverse=True))))
+        message, hint = (
+            pattern.sub(lambda found: names[found[0]], text)
+            for text in (problem.message, problem.hint)
+        )
+        return problem._replace(message=message, hint=hint)
+
+
+def _find_marked_variables(problem: Problem) -> list[str]:
+    line = problem.excerpt[-1][1] if problem.excerpt else ""
+    return list(
+        dict.fromkeys(re.findall(r"\$\{?(\w+)", line[problem.column - 1 :][: problem.length]))
+    )
 
 
 def read_variables(data: Mapping[str, Any], named: NamedFiles, report: Report) -> Environment:
@@ -173,9 +207,11 @@ def read_variables(data: Mapping[str, Any], named: NamedFiles, report: Report) -
         with suppress(PydanticCustomError):
             # `DB_SECRET: pw2` names a secret, and doesn't hold one
             is_name = isinstance(value, str) and value in public
-            variables[name] = (
-                Variable(value) if is_name else read_variable(name, value, keep_secrets=True)
-            )
+            variable = Variable(value) if is_name else read_variable(name, value, keep_secrets=True)
+            is_suspect = named.is_untrusted and not is_name and not variable.sha256
+            if is_suspect and looks_generated(name, variable.value):
+                variable = Variable(variable.value, redact(name, variable.value.encode()))
+            variables[name] = variable
     return Environment(variables, problems, has_files=bool(names), from_files=from_files)
 
 

@@ -23,7 +23,8 @@ _SECRET = re.compile(
     r"|(^|[^A-Z])(PW|PSK|PEPPER|AUTH|COOKIE|DSN|WEBHOOK(_URL)?)[0-9]*$"
 )
 _HARMLESS = re.compile(
-    r"[^A-Z](FILE|PATH|DIR|NAME|USER|VERSION|HOST|PORT|TTL|EXPIRY|LENGTH|SIZE|COUNT|TYPE|ALGORITHM)$"
+    r"[^A-Z](FILE|PATH|DIR|NAME|USER|VERSION|HOST|PORT|TTL|EXPIRY|LENGTH|SIZE|COUNT|TYPE|ALGORITHM"
+    r"|IMAGE|TAG|REPLICAS|MEMORY|CPUS|LIMIT|TIMEOUT|INTERVAL)$"
 )
 """Endings that say what else a variable holds: `TOKEN_TTL`, `DB_PASSWORD_FILE`."""
 _PASSWORD = re.compile(r"(PASS(W(OR)?D|PHRASE)?|[^A-Z]PWD?)[0-9]*$")
@@ -39,6 +40,12 @@ _TOKEN = re.compile(
     r"|://[\w-]{16,}@|[?&;]\w{0,20}(?i:token|secret|key|sig)=\S"
 )
 """An access token of a well-known provider, or a token in a URL."""
+_GENERATED = re.compile(r"(?=.*[a-z])(?=.*[A-Z])(?=.*[0-9])(?!~?/)[^\s.:]{10,}|[0-9a-fA-F-]{32,}")
+"""A generated password or key. Dots and colons suggest a host, an image or a version instead."""
+_IDENTIFIER = re.compile(
+    r"[^A-Z](ID|SHA[0-9]*|DIGEST|COMMIT|REVISION|NODE|HOSTNAME|LABEL|ZONE|NETWORK|VOLUME)$"
+)
+"""Endings of variables whose values may look generated, but are public."""
 _LINE = re.compile(
     r"""[ \t]*(?:export[ \t]+)?(?P<name>[A-Za-z_][\w.-]*)[ \t]*=[ \t]*
     (?:'(?P<literal>[^']*)'|"(?P<quoted>(?:[^"\\]|\\.)*)"|(?P<plain>(?:[^\s#]|[^\S\n]+(?!\#)[^\s]|\#)*))
@@ -69,6 +76,12 @@ def is_secret(name: str, value: str) -> bool:
     if value.lower() in ("", *_SWITCHES) or (name in _SHELL_FOLDERS and value.startswith("/")):
         return False
     return _SECRET.search(name.upper()) is not None and _HARMLESS.search(name.upper()) is None
+
+
+def looks_generated(name: str, value: str) -> bool:
+    """Return True if a value looks like a generated key, and its name doesn't explain that."""
+    is_explained = any(endings.search(f"_{name.upper()}") for endings in (_HARMLESS, _IDENTIFIER))
+    return not is_explained and _GENERATED.fullmatch(value) is not None
 
 
 def is_password(name: str, value: str, *, is_passed_on: bool) -> bool:

@@ -64,6 +64,29 @@ def test_a_secret_is_masked_wherever_it_is_interpolated(variable, keys):
     assert "hunter2" not in found
 
 
+@pytest.mark.parametrize("value", ["q8Zr-x1Tb/7w", "9f86d081884c7d659a2feaa0c55ad015"])
+@pytest.mark.parametrize("keys", ["environment: [STRIPE]", "volumes: ['/srv/$STRIPE:/data']"])
+def test_a_generated_value_is_masked_under_any_name(keys, value):
+    write_stack(keys)
+    found = exposed(f"STRIPE={value}")
+    assert not found.startswith("error")
+    assert value not in found
+
+
+def test_an_error_names_a_variable_instead_of_its_value():
+    write_stack("deploy: {replicas: '$FOO'}")
+    found = exposed("FOO=hunter2")
+    assert 'parsing "${FOO}"' in found
+    assert "hunter2" not in found
+
+
+def test_settings_that_resemble_secrets_keep_their_values():
+    write_stack("deploy: {replicas: '$TOKEN_REPLICAS'}", image="$TOKEN_DB_IMAGE@sha256:$DIGEST")
+    digest = "a1" * 32
+    found = exposed("TOKEN_REPLICAS=2", "TOKEN_DB_IMAGE=postgres:16", f"DIGEST={digest}")
+    assert f"postgres:16@sha256:{digest}" in found
+
+
 def test_a_masked_path_still_works():
     Path("hunter2").mkdir()
     Path("hunter2/key").write_text("x")
