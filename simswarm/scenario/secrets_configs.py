@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import base64
 import binascii
-import errno
 import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
@@ -25,13 +24,12 @@ from simswarm.docker.compose.loader import FileKind
 from simswarm.scenario.grammar.forms import FrozenModel
 from simswarm.scenario.grammar.quantities import AnyText, Text
 from simswarm.scenario.redaction import redact
+from simswarm.scenario.size_budget import SizeBudget
 from simswarm.scenario.text.files import Kept, NamedFiles
 from simswarm.swarm.model.secrets_configs import SecretOrConfigKind, fingerprint, stand_in
 
 MAX_BYTES = 2_000_000
 """More than the swarm takes: what is cut here is refused there."""
-MAX_STACK_BYTES = 100_000_000
-"""The total size of the files that one stack names, counting each use."""
 _VALUE = re.compile(rb"^([^\r\n#][^\r\n=]*=)([^\r\n]+)", re.MULTILINE)
 _COMMENT = re.compile(rb"^[ \t]*#[^\n]*", re.MULTILINE)
 _QUOTED = re.compile(
@@ -74,6 +72,8 @@ class Files(NamedTuple):
     """Relative paths of bind mounts begin at `folder`, as in live runs."""
     default_network: bool = False
     """Services that name no network share one, even if the stack has no name."""
+    budget: SizeBudget | None = None
+    """Shared by all stacks and commands of a scenario; None for a stack on its own."""
 
     @property
     def folder(self) -> FilePath | None:
@@ -106,7 +106,7 @@ class StackFiles:
 
     def __init__(self, files: Files, locked: LockedFiles) -> None:
         self._files, self._locked = files, locked.files
-        self._total_bytes = 0
+        self.budget = files.budget or SizeBudget()
         self.kept: dict[str, dict[str, Any]] = {}
         """The payloads for a locked scenario."""
 
@@ -121,10 +121,7 @@ class StackFiles:
             found = from_lock(locked) if locked else _read(kind, path, self._files)
         except NoPayload as error:
             raise OSError(22, str(error)) from None
-        self._total_bytes += len(found.data)
-        if self._total_bytes > MAX_STACK_BYTES:
-            reason = f"the files of a stack may have at most {MAX_STACK_BYTES:,} bytes in total"
-            raise OSError(errno.EFBIG, reason)
+        self.budget.spend(len(found.data))
         self.kept.setdefault(kind, {})[path] = found.kept.model_dump(exclude_defaults=True)
         return found.data
 
@@ -139,10 +136,11 @@ def read_payload(
     Raises:
         NoPayload: it can't be read.
     """
-    found = []
+    found, budget = [], files.budget or SizeBudget()
     for path in paths:
         try:
             found.append(files.named.read(path, _KEPT[kind], MAX_BYTES))
+            budget.spend(len(found[-1]))
         except OSError as error:
             raise NoPayload(f"open {path}: {(error.strerror or 'not a path').lower()}") from None
     data = b"\n".join(found)

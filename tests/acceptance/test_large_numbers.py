@@ -8,7 +8,7 @@ import pytest
 
 import simswarm
 from simswarm.cli.app import run
-from simswarm.scenario import secrets_configs
+from simswarm.scenario import size_budget
 from simswarm.scenario.loading.load import check
 from simswarm.swarm.base.errors import ScenarioError
 
@@ -52,9 +52,24 @@ def test_check_names_the_limit(settings, limit):
 
 
 def test_the_files_of_a_stack_have_a_total_limit(monkeypatch):
-    monkeypatch.setattr(secrets_configs, "MAX_STACK_BYTES", 1500)
+    monkeypatch.setattr(size_budget, "MAX_TOTAL_BYTES", 1500)
     with pytest.raises(ScenarioError, match="1,500 bytes in total"):
         simswarm.load_scenario(TINY, {"stack": make_stack_with_secrets(1000)})
+
+
+@pytest.mark.parametrize(
+    "action",
+    [
+        {"deploy": make_stack_with_secrets(400)},
+        {"deploy": make_service(environment=["B=$A$A"])},
+        {"docker": {"command": "secret create a k", "payload": {"sha256": "abcdef", "size": 800}}},
+    ],
+)
+@pytest.mark.parametrize("count", [1, 3])
+def test_all_events_share_the_total_limit(monkeypatch, action, count):
+    monkeypatch.setattr(size_budget, "MAX_TOTAL_BYTES", 1500)
+    problems = check(TINY, {"env.A": "x" * 200, "events": [{"at": "1s", **action}] * count})
+    assert any("1,500 bytes in total" in problem.message for problem in problems) == (count == 3)
 
 
 @pytest.mark.parametrize(

@@ -30,6 +30,7 @@ from simswarm.docker.errors import Refusal
 from simswarm.docker.values import MAX_REPLICAS
 from simswarm.problems import Problem, did_you_mean
 from simswarm.scenario.secrets_configs import Files, LockedFiles, StackFiles
+from simswarm.scenario.size_budget import MeteredVariables
 from simswarm.swarm.base.errors import InvalidSpec, SimswarmError
 from simswarm.swarm.manager.ca.bootstrap import INGRESS, PREDEFINED
 from simswarm.swarm.manager.controlapi.networks import validate_network
@@ -144,9 +145,10 @@ def _read_as(version: str, sources: Sequence[Source], files: Files, purpose: Pur
     try:
         given, locked = _compose_files(sources)
         named = StackFiles(files, locked)
+        variables = MeteredVariables(files.variables, named.budget)
         if purpose == "deploy":
-            report.warn_of_variables(given, version, files.variables)
-        config = load(given, files.variables, version, named.read, folder, purpose)
+            report.warn_of_variables(given, version, variables)
+        config = load(given, variables, version, named.read, folder, purpose)
         contents = [one.data(client(version)) for one in given]
         content = _lockable(contents, named)
         if purpose != "deploy":

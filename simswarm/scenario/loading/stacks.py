@@ -45,6 +45,7 @@ from simswarm.scenario.secrets_configs import (
     hold,
     read_payload,
 )
+from simswarm.scenario.size_budget import SizeBudget
 from simswarm.scenario.text.files import NamedFiles, Unreadable
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.yamltext import Document, Path
@@ -57,7 +58,8 @@ class StackReader:
 
     def __init__(self, document: Document, settings: Files) -> None:
         """`document`: the scenario; `settings`: its folder, and the way to read files there."""
-        self._document, self._settings, self._client = document, settings, settings.client
+        self._document, self._client, self._budget = document, settings.client, SizeBudget()
+        self._settings = settings._replace(budget=self._budget)
         self._files: dict[str, StackDocument] = {}
         self._stdin: str | None = None
         self.problems: list[Problem] = []
@@ -157,10 +159,14 @@ class StackReader:
         runs."""
         try:
             if locked is not None:
-                return {"payload": from_lock(Payload.model_validate(locked))}
+                payload = from_lock(Payload.model_validate(locked))
+                self._budget.spend(len(payload.data))
+                return {"payload": payload}
             return {"payload": read_payload(kind, paths, self._settings, is_secret)}
         except NoPayload as error:
             return {"unreadable": str(error)}
+        except OSError as error:
+            return {"unreadable": str(error.strerror)}
         except ValidationError:
             return {}
 
