@@ -109,17 +109,23 @@ def named_hosts(spec: ServiceSpec, services: Services) -> Iterator[Mention]:
             yield mention._replace(host=name, address=name)
 
 
-def find_used_hosts(spec: ServiceSpec, services: Services) -> Iterator[Mention]:
-    """Yield the mentions of services in a spec, except those meant for another program.
+def find_used_hosts(
+    caller: KnownService, spec: ServiceSpec, services: Services
+) -> Iterator[Mention]:
+    """Yield the mentions of services in a caller's spec, except those for another program.
 
     Stacks often give one `env_file` to all services. That doesn't make Postgres a client of
-    `REDIS_HOST`, or nginx a client of `DATABASE_URL`.
+    `REDIS_HOST`, or nginx a client of a database on another network. A database that nginx can
+    reach stays a dependency, because dropping a real dependency would give a wrong PASS.
     """
     image = repository(spec.task.container.image)
     for mention in named_hosts(spec, services):
         is_implausible = _is_data_server(spec) or (
             image in _WEB_SERVERS
-            and all(_is_data_server(callee.spec) for callee in services.named(mention.host))
+            and all(
+                _is_data_server(callee.spec) and not caller.shares_network(callee)
+                for callee in services.named(mention.host)
+            )
         )
         if not (is_implausible and _is_shared(mention.place, spec, services)):
             yield mention
@@ -400,7 +406,7 @@ class _Inference:
     def _evidence(self, caller: KnownService) -> Iterator[_Evidence]:
         services = self._services
         for spec in caller.versions:
-            for mention in find_used_hosts(spec, services):
+            for mention in find_used_hosts(caller, spec, services):
                 # calls hold for the whole run, so a later version adds none to a later service
                 is_there = any(
                     one.created <= caller.created for one in services.named(mention.host)

@@ -92,17 +92,28 @@ def test_requests_fail_without_a_database_that_only_a_secret_names():
     assert simswarm.run(load_locked(run.lock())).digest == run.digest
 
 
-@pytest.mark.parametrize("proxy_image", ["nginx:1", "shop/nginx:1"])
-def test_a_shared_env_file_does_not_make_every_service_a_client(tmp_path, proxy_image):
+@pytest.mark.parametrize(
+    ("proxy_image", "network", "callees"),
+    [
+        ("nginx:1", "front", {"web"}),
+        ("nginx:1", "default", {"web", "db", "cache"}),
+        ("shop/nginx:1", "front", {"web", "db", "cache"}),
+    ],
+)
+def test_a_shared_env_file_does_not_make_every_service_a_client(
+    tmp_path, proxy_image, network, callees
+):
     (tmp_path / ".env").write_text(f"DATABASE_URL={URL}\nREDIS_HOST=cache\nUPSTREAM=web\n")
     images = {"proxy": proxy_image, "web": "w:1", "db": "postgres:16", "cache": "redis:7"}
     services = {name: {"image": image, "env_file": ".env"} for name, image in images.items()}
-    services["proxy"]["ports"] = ["80:80"]
+    services["proxy"] |= {"ports": ["80:80"], "networks": [network]}
+    services["web"]["networks"] = ["front", "default"]
     services["replica"] = {"image": "redis:7", "environment": ["MASTER_HOST=cache"]}
-    scenario = load({}, stack={"services": services}, traffic=[{"to": "proxy", "rate": "1/s"}])
+    stack = {"services": services, "networks": {"front": {}}}
+    scenario = load({}, stack=stack, traffic=[{"to": "proxy", "rate": "1/s"}])
     applications = infer(scenario).applications
     assert {name: {call.to for call in found.calls} for name, found in applications.items()} == {
-        "proxy": {"web"} if proxy_image == "nginx:1" else {"web", "db", "cache"},
+        "proxy": callees,
         "web": {"db", "cache"},
         "replica": {"cache"},
     }
