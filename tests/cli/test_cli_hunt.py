@@ -99,11 +99,11 @@ def file(tmp_path, monkeypatch):
 @pytest.mark.slow
 def test_a_hunts_file_runs_like_any_scenario_and_tells_its_story(capsys, file):
     assert run(["run", file, "--verify"]) == 0
-    out, told = capsys.readouterr()
+    out = capsys.readouterr().out
     assert "PASS" in out
-    assert re.search(r"0.500s  m\d loses power", told)
-    assert told.count("is leader") >= 2
-    assert "identical in a second process" in told
+    assert re.search(r"0.500s  m\d loses power", out)
+    assert out.count("is leader") >= 2
+    assert "identical in a second process" in out
 
 
 def test_a_hunts_file_is_checked_with_its_own_rules(capsys, file, tmp_path):
@@ -195,10 +195,9 @@ def test_flags_and_commands_without_meaning_for_a_hunt_are_refused(words, file, 
 @pytest.mark.slow
 def test_what_is_found_is_told_with_what_is_necessary(capsys, tmp_path):
     assert run(["hunt", "--mutant", "R02", "-j", "1", "--out", str(tmp_path)]) == 1
-    out, told = capsys.readouterr()
+    out = capsys.readouterr().out
     assert "FAIL" in out
-    assert "necessary" in out
-    assert "  necessary      {at: " in told
+    assert "  necessary      {at: " in out
     path = next(tmp_path.glob("r02-swarm-*.yaml"))
     assert "Without any one of its faults" in path.read_text()
     assert run(["check", str(path)]) == 0
@@ -324,8 +323,8 @@ def test_help_names_every_profile(capsys):
 def test_a_counterexample_comes_with_its_steps_and_a_page(capsys, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     assert run(["hunt", "--mutant", "R02", "--jobs", "1"]) == 1
-    out, told = capsys.readouterr()
+    out = capsys.readouterr().out
     (page,) = tmp_path.rglob("*.html")
-    assert "=> becomes leader" in told
+    assert "=> becomes leader" in out
     assert page.name in out
     assert "RequestVote" in page.read_text()
