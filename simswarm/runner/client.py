@@ -21,7 +21,7 @@ from typing import NamedTuple
 
 from simswarm.docker.client import Command, Conversation, Done, Followable, parse
 from simswarm.docker.client.commands.service import CreateCommand
-from simswarm.docker.client.commands.stack import DeployCommand
+from simswarm.docker.client.commands.stack import DeployCommand, find_missing_stack
 from simswarm.docker.client.local_networks import LocalNetworks
 from simswarm.docker.client.repeats import is_undecided, took_effect
 from simswarm.docker.compose.client import ClientChoice
@@ -185,7 +185,10 @@ class Clients:
             done, said = Done(done.output, ""), ""
         results, error = self._view.action_results, without_secrets(said)
         if request.on_attempt is not None:
-            request.on_attempt(attempt.target, self._world.t, error)
+            # A listing may be empty, and an attempt without a response may have removed the stack.
+            is_checked = "stack services" not in request.method and not request.undecided
+            missing = find_missing_stack(done.output) if is_checked else ""
+            request.on_attempt(attempt.target, self._world.t, error or missing)
         acted = done.output or request.undecided
         results.record_command(request.event, "" if acted else error)
         if request.deploys is not None:

@@ -42,13 +42,14 @@ from simswarm.runner.results.result import (
 )
 from simswarm.runner.results.run import Trace, warn_of_private_files
 from simswarm.runner.runner import ScenarioRunner, require_bounded
-from simswarm.runner.state.targets import named_nodes
+from simswarm.runner.state.targets import Resolver, find_selectors, named_nodes
 from simswarm.scenario.grammar.targets import WORDS
 from simswarm.scenario.loading.lint import unused_image_notes
 from simswarm.scenario.loading.load import load_interactive
 from simswarm.scenario.loading.stacks import parse_docker_action
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.text.files import NamedFiles
+from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError
 from simswarm.swarm.base.time import SECOND, Duration, Instant, Span, duration_argument
 from simswarm.swarm.model.image_names import repository
@@ -354,7 +355,8 @@ class Cluster:
 
         Raises:
             InvalidSpec: no such action, or wrong settings for it.
-            NotFound: it names a node that doesn't exist.
+            NotFound: it names a node that doesn't exist; or, without `may_fail=True`, a zone, a
+                label or `running(…)` matches no node.
         """
         try:
             event = Event.model_validate({"at": "0s", **action})
@@ -372,6 +374,9 @@ class Cluster:
             (nearest,) = get_close_matches(name, [*nodes, *WORDS], n=1, cutoff=0)
             known = ", ".join(nodes if len(nodes) <= 12 else (*nodes[:10], "…", nodes[-1]))
             raise NotFound(f"there is no node '{name}'; did you mean '{nearest}'? Nodes: {known}")
+        unmatched = Resolver(self._view, Entropy(0)).describe_unmatched(find_selectors(event))
+        if unmatched and not event.may_fail:
+            raise NotFound(unmatched)
 
     # ── state ────────────────────────────────────────────────────────────────────────────────
 

@@ -33,6 +33,7 @@ from simswarm.runner.state.view import ClusterView
 from simswarm.runner.topology_faults import Links, links_between, links_out_of, named_switches
 from simswarm.scenario.grammar.moments import NEMESIS, AfterEvent
 from simswarm.scenario.grammar.targets import Group, Target, write_target
+from simswarm.scenario.loading.lint import list_service_images
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.images import plain_name
 from simswarm.swarm.base.entropy import Entropy
@@ -54,6 +55,8 @@ class Undo(NamedTuple):
 
     nodes: tuple[str, ...] = ()
     end: Callable[[], object] | None = None
+    waiting: Firing | None = None
+    """The firing, if it must take effect before the change ends."""
 
 
 class EventExecutor:
@@ -107,6 +110,8 @@ class EventExecutor:
         self._firings[number] = self._firings.get(number, 0) + 1
         execute = HANDLERS.get(type(event.action), EventExecutor._run_command)
         done = execute(self, event, event.action)
+        if self._firing.missed and not event.may_fail:
+            self.failures.setdefault(number, self._firing.missed)
         self.log.add(number, event, self._firing)
         self._world.observe_routes()
         return done
@@ -115,6 +120,8 @@ class EventExecutor:
         """Undo an event's action."""
         id, verb = event.id, event.verb
         self._observe(id=id, action=verb, targets=done.nodes, text=f"{verb} ends", undone=True)
+        if done.waiting is not None:
+            done.waiting.stop_waiting()
         if done.end is not None:
             done.end()
         self._world.observe_routes()
@@ -154,9 +161,9 @@ class EventExecutor:
         stream = self._entropy.fork(f"targets/{number}/{field}{suffix}")
         resolver = Resolver(self._view, stream)
         nodes = resolver.nodes(targets)
-        if unmatched := resolver.find_unmatched(targets):
+        if unmatched := resolver.describe_unmatched(targets):
             # The locked scenario keeps these targets as written, so that its verdict is the same.
-            self._firing.missed = f"the target '{write_target(unmatched[0])}' matched no node"
+            self._firing.missed = unmatched
         elif is_random(targets):
             self.resolved.setdefault(number, {})[field] = nodes
         return nodes
@@ -327,9 +334,37 @@ class EventExecutor:
         self._record(event, nodes or switches, "", remarks, idle=not affected and not switches)
         for switch in switches:
             world.set_power(switch, is_on=event.verb == "restart")
+        self._check_process_fault(action, nodes, affected)
         for name in affected:
             execute(name)
-        return Undo(affected, partial(self._end_process, event, affected, switches))
+        return Undo(affected, partial(self._end_process, event, affected, switches), self._firing)
+
+    def _check_process_fault(
+        self, action: actions.OnNodes, nodes: Sequence[str], affected: Sequence[str]
+    ) -> None:
+        """Record a miss if a crash or pause doesn't bring nodes into the state that it asks for."""
+        truth = self._view.truth
+        down = [name for name in nodes if name in truth.down and name not in affected]
+        if isinstance(action, actions.Pause) and down and len(down) == len(nodes):
+            self._firing.missed = f"nothing is paused: {down[0]} is down"
+        if not isinstance(action, actions.Crash):
+            return
+        spared = [name for name in down if name not in truth.lost_disks]
+        if action.lose == "disk" and spared:
+            self._firing.missed = f"{spared[0]} is down already, and keeps its disk"
+        running = [name for name in affected if name not in truth.down]
+        if action.at_effect is not None and running:
+            reason = f"{', '.join(running)} never reached effect {action.at_effect}: no crash"
+            self._require_start_or_stop(running, reason)
+
+    def _require_start_or_stop(self, nodes: Sequence[str], reason: str) -> None:
+        """Count the current firing as missed until one of the nodes has started or stopped."""
+
+        def read_states() -> list[tuple[bool, int]]:
+            return [(host.up, host.boot_number) for host in map(self._world.host, nodes)]
+
+        before = read_states()
+        self._firing.pending = lambda: reason if read_states() == before else ""
 
     def _switches(self, action: actions.OnNodes) -> tuple[str, ...]:
         """Return the switches and racks whose power an action changes."""
@@ -413,8 +448,11 @@ class EventExecutor:
         fault = self.machine_faults.begin(nodes, action)
         for name in managers:
             if share is not None and not self._world.damage_disk(name, share, LOG_FOLDERS):
-                self._warn(event, f"the log of {name} holds too little to be corrupted")
-        return Undo(nodes, partial(self._end_fault, event, fault))
+                self._firing.missed = f"the log of {name} holds too little to be corrupted"
+                self._warn(event, self._firing.missed)
+        if share is None and all(name in self._view.truth.down for name in nodes):
+            self._require_start_or_stop(nodes, f"{', '.join(nodes)} stayed down during the fault")
+        return Undo(nodes, partial(self._end_fault, event, fault), self._firing)
 
     def _end_fault(self, event: Event, fault: int) -> None:
         """End a fault. A node that had stopped because of its disk boots again."""
@@ -457,6 +495,8 @@ class EventExecutor:
             sources, targets = self._nodes(action.source, "from"), self._nodes(action.target, "to")
             remarks = self._missing_nodes(event, sources and targets, action.source + action.target)
             links = [(sources, targets)] if sources and targets else []
+            if len(sources) == 1 and sources == targets:
+                self._firing.missed = f"both ends are {sources[0]}: no link is affected"
         else:
             sources, targets = (
                 tuple(map(write_target, end)) for end in (action.source, action.target)
@@ -535,7 +575,20 @@ class EventExecutor:
 
     def _change_images(self, event: Event, action: actions.ChangeImages) -> Undo:
         self._record(event, (), f"image {' '.join(action.images)}", self._spared_containers(action))
+        self._firing.pending = partial(self._describe_unused_image, tuple(action.images))
         return Undo(end=self._images.change(action))
+
+    def _describe_unused_image(self, names: Sequence[str]) -> str:
+        """Describe the first image that neither the scenario nor the run so far has used."""
+        images = [*list_service_images(self._scenario), *self._view.committed.images]
+        # `docker pull` and `docker tag` use an image without a service.
+        commands = [event.docker.command.split() for event in self._scenario.events if event.docker]
+        words = [word for line in commands if {"pull", "tag"} & {*line} for word in line]
+        used = {plain_name(image) for image in (*images, *words)}
+        for name in names:
+            if plain_name(name) not in used:
+                return f"no service uses the image '{name}'"
+        return ""
 
     def _push(self, event: Event, action: actions.Push) -> Undo:
         if self._images.is_registry_down:
@@ -543,6 +596,7 @@ class EventExecutor:
             self._record(event, (), text, ["the registry is down: nothing is pushed"], idle=True)
         else:
             self._record(event, (), self._images.push(action))
+            self._firing.pending = partial(self._describe_unused_image, tuple(action.images))
         return Undo()
 
     def _registry_fault(self, event: Event, action: actions.RegistryFault) -> Undo:

@@ -18,6 +18,7 @@ from simswarm.runner import waiting
 from simswarm.runner.cluster import CommandFailed
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
+from simswarm.swarm.base.errors import NotFound
 from simswarm.testing import simulate
 
 HEAD = """simswarm: 1
@@ -49,6 +50,12 @@ def write_scenario(*events: str, expect: str = "at_end: time > 1") -> str:
         ("at: 1s, crash: [random(workers), followers]", "'followers' matched no node"),
         ("at: 1s, partition: [[w1], [running(api)]]", "'running(api)' matched no node"),
         ("at: 1s, partition: [[all]]", "nothing is cut"),
+        ("at: 1s, crash: 'random(2, workers)'", "matched only 1 node"),
+        ("at: 1s, image: {'wbe:1': {start: fail}}", "no service uses the image 'wbe:1'"),
+        ("at: 1s, push: {web: {healthy: never}}", "no service uses the image 'web'"),
+        ("at: 1s, docker: stack rm shop", "Nothing found in stack: shop"),
+        ("at: 1s, link: {from: leader, to: m1, loss: 50%}", "both ends are m1"),
+        ("at: 1s, crash: {target: w1, at_effect: 9999}", "never reached effect 9999"),
         ("at: 1s, container: web.7", "no container web.7"),
         ("at: 7s, crash: w1", "the run ended before the event was due"),
         ("when: raft.members > 1, crash: w1", "never became true"),
@@ -71,6 +78,11 @@ def test_an_event_without_effect_leaves_a_run_undecided_unless_it_may_fail(event
         "{at: 1s, docker: {command: service scale api=2, retry: 1s}}",
         "{every: 2s, remove: api}",
         "{at: 1s, restart: all}",
+        "{at: 1s, docker: stack services shop}",
+        "{at: 0s, crash: {target: w1, at_effect: 1}}",
+        "{at: 1s, image: {'docker.io/library/web:1': {start: fail}}}",
+        "{at: 1s, push: {'web:2': {}}}, {at: 2s, update: {service: web, image: 'web:2'}}",
+        "{at: 1s, push: {'web:2': {}}}, {at: 2s, docker: '--host w1 pull web:2'}",
         "{at: 1s, drain: w1, for: 5s}",
     ],
 )
@@ -91,6 +103,38 @@ def test_an_expectation_allows_only_the_failure_that_it_has_read(expect, unmet):
     run = simswarm.run(write_scenario(TYPO, "{at: 3s, rollback: web}", expect=expect))
     assert run.expectations[0].verdict == "pass"
     assert [premise.name for premise in run.unmet_premises] == unmet
+
+
+@pytest.mark.parametrize(
+    ("fault", "verdict"),
+    [
+        ("crash: w1", "pass"),
+        ("crash: {target: w1, lose: disk}", "undecided"),
+        ("pause: w1", "undecided"),
+        ("pause: all, for: 1s", "pass"),
+        ("clock: {target: w1, jump: 1s}, for: 1s", "undecided"),
+        ("clock: {target: w1, jump: 1s}, for: 3s", "pass"),
+    ],
+)
+def test_a_fault_on_a_node_that_is_down_counts_only_if_the_node_gets_it(fault, verdict):
+    crash = "{at: 1s, crash: {target: w1, lose: nothing}, for: 3s}"
+    assert simswarm.run(write_scenario(crash, f"{{at: 2s, {fault}}}")).verdict == verdict
+
+
+@pytest.mark.parametrize("target", ["zone=x", "running(wbe)", "random(labels.disk==sdd)"])
+def test_a_cluster_refuses_a_selector_that_matches_no_node(target):
+    cluster = simswarm.Cluster(managers=1, workers=0)
+    with pytest.raises(NotFound, match="matched no node"):
+        cluster.crash(target)
+    cluster.act(crash=target, may_fail=True)
+
+
+def test_an_image_counts_as_used_if_a_later_command_uses_it():
+    cluster = RecordedCluster(managers=1, workers=0)
+    cluster.act(image={"web:1": {"start": "1s"}})
+    assert "may_fail" in cluster.scenario()
+    cluster.docker("service create --detach --name web web:1")
+    assert "may_fail" not in cluster.scenario()
 
 
 def test_a_failing_run_still_fails():

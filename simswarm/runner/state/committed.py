@@ -168,6 +168,8 @@ class CommittedState:
     """The cluster object."""
     services: dict[str, ServiceFacts] = field(default_factory=dict)
     services_by_name: dict[str, ServiceFacts] = field(default_factory=dict)
+    images: dict[str, None] = field(default_factory=dict)
+    """The images that services have or once had."""
     nodes: dict[str, NodeFacts] = field(default_factory=dict)
     networks: dict[str, Network] = field(default_factory=dict)
     removed_networks: dict[str, Network] = field(default_factory=dict)
@@ -286,6 +288,7 @@ class CommittedState:
             for task in tasks:
                 self._count(facts, task, 1)
         self.services_by_name[service.spec.name] = facts
+        self.images[service.spec.task.container.image] = None
 
     def _on_node(self, node: Node, *, deleted: bool) -> None:
         known = self.nodes.get(node.id)

@@ -5,7 +5,7 @@ Not here: what a failed event means for the verdict (`runner/premises.py`).
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
@@ -60,6 +60,15 @@ class Firing:
     missed: str = ""
     """The reason why the action missed a target; empty if it reached all of them."""
     commands: list[Command] = field(default_factory=list)
+    pending: Callable[[], str] | None = None
+    """For an action that takes effect later: returns why it hasn't so far, or an empty text."""
+
+    def stop_waiting(self) -> None:
+        """Record that the action was undone, so that it can no longer take effect."""
+        self.missed, self.pending = self._find_miss(), None
+
+    def _find_miss(self) -> str:
+        return self.missed or (self.pending() if self.pending else "")
 
     def start_command(self, text: str) -> Command:
         """Add a command that must succeed for this firing to count."""
@@ -68,8 +77,8 @@ class Firing:
 
     def find_failure(self) -> tuple[Cause, str] | None:
         """Return why the firing has not taken effect so far, or None if it has."""
-        if self.missed:
-            return "target", self.missed
+        if missed := self._find_miss():
+            return "target", missed
         for command in self.commands:
             if command.error is None:
                 return "command", f"'{command.text}' had not finished when the run ended"

@@ -16,7 +16,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from simswarm.runner.state.view import ClusterView
-from simswarm.scenario.grammar.targets import Group, Labelled, Named, Random, Running, Target
+from simswarm.scenario.grammar.targets import (
+    Group,
+    Labelled,
+    Named,
+    Random,
+    Running,
+    Target,
+    write_target,
+)
 from simswarm.scenario.model import Event
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.values import label
@@ -36,17 +44,23 @@ class Resolver:
             found.update(dict.fromkeys(self._resolve(target)))
         return tuple(found)
 
-    def find_unmatched(self, targets: Iterable[Target]) -> list[Target]:
-        """Return the targets that refer to no node, rack or switch. This draws no random number."""
-        return [target for target in targets if not self._matches(target)]
+    def describe_unmatched(self, targets: Iterable[Target]) -> str:
+        """Describe the first target that matches no node, rack or switch, or fewer nodes than it
+        asks for; empty if there is none. This draws no random number."""
+        for target in targets:
+            count = self._count_matches(target)
+            if count < (target.count if isinstance(target, Random) else 1):
+                found = f"only {count} node{'s' * (count > 1)}" if count else "no node"
+                return f"the target '{write_target(target)}' matched {found}"
+        return ""
 
-    def _matches(self, target: Target) -> bool:
+    def _count_matches(self, target: Target) -> int:
         match target:
             case Random(_, among):
-                return bool(self._resolve(among))
+                return len(self._resolve(among))
             case Named(name) if self._view.topology.forwards(name):
-                return True
-        return bool(self._resolve(target))
+                return 1
+        return len(self._resolve(target))
 
     def _resolve(self, target: Target) -> Sequence[str]:
         view = self._view
@@ -104,18 +118,23 @@ def absent(view: ClusterView, targets: Iterable[Target]) -> list[str]:
 
 def named_nodes(event: Event) -> Iterator[str]:
     """Yield the names of nodes, racks and switches in the targets and groups of an event."""
-    return _names(tuple(dict(event.action).values()))
+    return (target.name for target in find_selectors(event) if isinstance(target, Named))
 
 
-def _names(value: object) -> Iterator[str]:
+def find_selectors(event: Event) -> Iterator[Named | Labelled | Running]:
+    """Yield the targets of an event that select nodes by a name, a label or a service."""
+    return _walk(tuple(dict(event.action).values()))
+
+
+def _walk(value: object) -> Iterator[Named | Labelled | Running]:
     match value:
-        case Named(name):
-            yield name
+        case Named() | Labelled() | Running():
+            yield value
         case Random(_, among):
-            yield from _names(among)
+            yield from _walk(among)
         case tuple():
             for item in value:
-                yield from _names(item)
+                yield from _walk(item)
 
 
 def is_random(targets: Iterable[Target]) -> bool:

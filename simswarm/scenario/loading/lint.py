@@ -166,16 +166,11 @@ def unused_image_notes(scenario: Scenario) -> dict[str, str]:
     }
 
 
-def unused_images(scenario: Scenario) -> Iterator[tuple[str, Path, str]]:
-    """Yield each entry of `images`, or of an `image` or `push` event, that no service runs, at the
-    start or later: its name, its place and a hint."""
-    actions_in_file = [event.action for event in scenario.events]
-    has_requests = any(isinstance(action, actions.Call) for action in actions_in_file)
-    if has_requests or scenario.x_services or not scenario.services:
-        return  # not all images are known
+def list_service_images(scenario: Scenario) -> list[str]:
+    """Return the images that a scenario's stacks and events give to services."""
     used = [spec.task.container.image for spec in scenario.services]
-    for action in actions_in_file:
-        match action:
+    for event in scenario.events:
+        match event.action:
             case actions.Update(image=str(image)):
                 used.append(image)
             case actions.Deploy(stack=Stack() as stack) | actions.Docker(stack=Stack() as stack):
@@ -184,6 +179,17 @@ def unused_images(scenario: Scenario) -> Iterator[tuple[str, Path, str]]:
                 used.append(spec.task.container.image)
             case actions.Docker(parsed=(_, UpdateCommand(change=change))):
                 used.append(str(change.settings.get("task.container.image", "")))
+    return used
+
+
+def unused_images(scenario: Scenario) -> Iterator[tuple[str, Path, str]]:
+    """Yield each entry of `images`, or of an `image` or `push` event, that no service runs, at the
+    start or later: its name, its place and a hint."""
+    actions_in_file = [event.action for event in scenario.events]
+    has_requests = any(isinstance(action, actions.Call) for action in actions_in_file)
+    if has_requests or scenario.x_services or not scenario.services:
+        return  # not all images are known
+    used = list_service_images(scenario)
     known = {plain_name(image) for image in used}
     entries: list[tuple[str, Path]] = [(name, ("images", name)) for name in scenario.images]
     for index, action in enumerate(actions_in_file):

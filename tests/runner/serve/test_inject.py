@@ -60,7 +60,7 @@ def test_an_event_that_fails_is_an_error(server, event, status, text):
 def test_a_change_of_an_image_that_no_service_uses_gets_a_warning(server):
     server.inject(docker="service create --detach --name user used:1")
     change = {"image": {"typo:1": {"pull": "1s"}, "used:1": {"pull": "1s"}}}
-    answer = server.send("POST", "/simswarm/inject", change)
+    answer = server.send("POST", "/simswarm/inject", change | {"may_fail": True})
     assert answer.body["warnings"] == ["no service uses the image typo:1 now"]
 
 

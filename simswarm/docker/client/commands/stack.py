@@ -125,6 +125,11 @@ def _tasks(parsed: Parsed, context: CommandContext) -> Script[str]:
 _NOTHING = "Nothing found in stack: {}"
 
 
+def find_missing_stack(output: str) -> str:
+    """Return the line of an output that reports an unknown stack, for which Docker exits with 0."""
+    return next((line for line in output.splitlines() if line.startswith(_NOTHING.format(""))), "")
+
+
 def _remove_stack(stack: str, context: CommandContext) -> Script[str]:
     """Remove the services of a stack, then the secrets, configs and networks that they used."""
     removals: list[tuple[str, str, Request]] = []
