@@ -227,7 +227,7 @@ def _hosts_apart(reading: Reading, inferred: Inferred, services: Services) -> It
             if spec.name in applications and applications[spec.name].calls is not None:
                 continue
             calls = inferred.applications.get(spec.name, Application()).calls or ()
-            used = {mention.host: mention for mention in find_used_hosts(service, spec, services)}
+            used = {mention.host: mention for mention in find_used_hosts(caller, spec, services)}
             for host, mention in used.items():
                 if caller not in services.named(host) and not services.resolved(host, caller):
                     message = f"'{host}' is on no network of '{spec.name}' ({mention.evidence})"
