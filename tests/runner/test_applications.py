@@ -147,7 +147,9 @@ def test_after_all_managers_restart_requests_can_fail_while_every_name_is_right(
     settings = {"expect": [{"always": knows_all, "during": "85s..100s"}], "until": "105s"}
     file = Path(__file__).parents[2] / "scenarios" / "fidelity" / "names-manager-faults.yaml"
     done = play(load_scenario(file, settings, runnable=True), seed=1)
-    assert done.result["verdict"] == "pass"
+    assert [expectation.verdict for expectation in done.expectations] == ["pass"]
+    assert all(invariant.holds for invariant in done.invariants)
+    assert {premise.cause for premise in done.unmet_premises} == {"trigger"}  # after `until`
     lost = {(one["error"], one["cause"]) for one in failures(done) if 85 <= one["sent"] < 100}
     assert lost >= {("timed out", f"m3 doesn't know the way back to {node}") for node in workers}
 

@@ -207,7 +207,7 @@ WRONG = [
     ("events: [{at: 1s, raft: {do: add, target: m1, count: 2}}]", 3, 54, "'count'"),
     ("events: [{at: 1s, crash: {target: m1, nth: 2}}]", 3, 26, "needs on"),
     ("expect: [{at_end: 'true'}]", 3, 1, "'expect'"),
-    ("events: [{at: 1s, crsh: m1}]", 3, 10, "one of"),
+    ("events: [{at: 1s, crsh: m1}]", 3, 19, "did you mean 'crash'"),
     ("x-hunt: {fault_phase: 3}", 3, 23, "3s"),
     ("x-hunt: {cliens: 3}", 3, 10, "'clients'"),
     ("x-hunt: {clients: many}", 3, 19, "'many'"),
