@@ -212,7 +212,7 @@ def _is_same_file(first: Path, second: Path) -> bool:
     try:
         # `new/../file` exists only once `new` has been created, so resolve the paths first.
         return real_path(first).samefile(real_path(second))
-    except OSError:
+    except (OSError, ValueError):  # ValueError: a path with a null byte
         return False
 
 

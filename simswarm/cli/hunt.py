@@ -224,6 +224,10 @@ def _run_without_faults(scenario: Scenario, file: str) -> bool:
             f"{file} fails without any fault drawn ({failure.name}: {failure.message}); "
             f"see it with: simswarm run {file} --set x-outcome=checked"
         )
+    # The hunt itself accepts failed commands, because its random faults can break any of them.
+    for premise in outcome.run.unmet_premises if outcome.run else ():
+        if premise.cause == "command":
+            warn(f"warning: {premise.name} fails even without random faults: {premise.advice}")
     return outcome.to_hunt_outcome().verdict != NOT_RECOVERABLE
 
 

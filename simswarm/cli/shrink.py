@@ -14,7 +14,7 @@ from simswarm.cli.bundles import open_bundle
 from simswarm.cli.exits import OK, InvalidUsage, guarded
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.swarm.base.words import plural
-from simswarm.userfiles import check_writable
+from simswarm.userfiles import check_writable, refuse_inputs
 
 if TYPE_CHECKING:
     from simswarm.experiments.hunt.target import Counterexample, OnText
@@ -41,6 +41,9 @@ def shrink(
 
     opened = open_bundle(bundle)
     if out is not None:
+        # The bundle has a copy of the scenario, but not the user's comments and layout.
+        if source := opened.meta.get("file"):
+            refuse_inputs(out, inputs=[Path(str(source))])
         check_writable(out)
     # Bundles of different scenarios may have the same name, as those of two sweeps do.
     path = out or SHRUNK / f"{opened.path.stem}-{short_id({'scenario': opened.lock})}.yaml"

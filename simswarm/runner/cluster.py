@@ -356,12 +356,15 @@ class Cluster:
         Raises:
             InvalidSpec: no such action, or wrong settings for it.
             NotFound: it names a node that doesn't exist; or, without `may_fail=True`, a zone, a
-                label or `running(…)` matches no node.
+                label or `running(…)` matches no node, or the container doesn't run.
         """
         try:
             event = Event.model_validate({"at": "0s", **action})
         except ValidationError as error:
-            raise InvalidSpec(error.errors(include_url=False)[0]["msg"]) from None
+            first = error.errors(include_url=False)[0]
+            is_missing = first["type"] == "missing"
+            message = f"'{first['loc'][-1]}' is missing" if is_missing else first["msg"]
+            raise InvalidSpec(message) from None
         self._check_names(event)
         self._action_count += 1
         self._runner.simulation.actions.perform(self._action_count, event)
@@ -377,6 +380,10 @@ class Cluster:
         unmatched = Resolver(self._view, Entropy(0)).describe_unmatched(find_selectors(event))
         if unmatched and not event.may_fail:
             raise NotFound(unmatched)
+        fault, executor = event.container, self._runner.simulation.actions
+        if fault is not None and not event.may_fail and not executor.find_container(fault):
+            service, place = fault.target.service, fault.target.node or fault.target.slot
+            raise NotFound(f"no container {service}.{place} runs now")
 
     # ── state ────────────────────────────────────────────────────────────────────────────────
 

@@ -620,6 +620,18 @@ class EventExecutor:
                 ]
         return []
 
+    def find_container(self, action: actions.ContainerFault) -> tuple[str, str] | None:
+        """Return the node and task id of the container that a fault targets, if it runs."""
+        wanted = action.target
+        for (node, task), container in self._view.truth.containers.items():
+            if container.service == wanted.service and (
+                container.slot == wanted.slot
+                if wanted.node is None
+                else wanted.node in (node, task)
+            ):
+                return node, task
+        return None
+
     def _container_fault(self, event: Event, action: actions.ContainerFault) -> Undo:
         wanted = action.target
         place = wanted.slot if wanted.node is None else wanted.node
@@ -627,15 +639,14 @@ class EventExecutor:
         text = f"container {wanted.service}.{place} {verb}"
         if not action.unhealthy:
             text += f" with {action.exit_code}"
-        for (node, task), container in self._view.truth.containers.items():
-            remarks = container.slot if wanted.node is None else node
-            if container.service == wanted.service and place in (remarks, task):
-                self._record(event, (node,), text)
-                if action.unhealthy:
-                    self._world.make_unhealthy(node, task)
-                else:
-                    self._world.exit_container(node, task, action.exit_code)
-                return Undo()
+        if found := self.find_container(action):
+            node, task = found
+            self._record(event, (node,), text)
+            if action.unhealthy:
+                self._world.make_unhealthy(node, task)
+            else:
+                self._world.exit_container(node, task, action.exit_code)
+            return Undo()
         remark = f"no container {wanted.service}.{place} runs now: nothing {verb}"
         self._record(event, (), text, [remark], idle=True)
         return Undo()

@@ -131,6 +131,25 @@ def test_a_hunt_keeps_its_failure_when_the_time_for_shrinking_is_over(capsys):
     assert run(["run", said["file"], "-q"]) == 1
 
 
+def test_shrinking_keeps_the_scenario_file_of_the_run(capsys, folder):
+    assert run(["run", "late.yaml", "-q"]) == 1
+    assert run(["shrink", "last", "--out", "late.yaml"]) == 2
+    assert "refusing to overwrite" in capsys.readouterr().err
+    assert (folder / "late.yaml").read_text() == SCENARIO
+
+
+def test_a_hunt_warns_of_a_command_that_fails_without_faults(capsys, folder):
+    (folder / "typo.yaml").write_text(
+        "simswarm: 1\ncluster: {managers: 1, workers: 0}\nevents:\n"
+        "- {at: 1s, docker: service rm wbe}\n"
+        "- {at: 2s, docker: service rm old, may_fail: true}\n"
+    )
+    run(["hunt", "typo.yaml", "--seeds", "1", "--profile", "calm", "-j", "1", "-q"])
+    warnings = capsys.readouterr().err
+    assert "event 1 (docker) fails even without random faults" in warnings
+    assert "event 2" not in warnings
+
+
 def test_a_file_that_fails_by_itself_is_none_to_hunt_in(capsys):
     assert run(["hunt", "late.yaml"]) == 2
     assert "fails without any fault drawn (it grows" in capsys.readouterr().err

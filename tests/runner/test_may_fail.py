@@ -18,7 +18,7 @@ from simswarm.runner import waiting
 from simswarm.runner.cluster import CommandFailed
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
-from simswarm.swarm.base.errors import NotFound
+from simswarm.swarm.base.errors import InvalidSpec, NotFound
 from simswarm.testing import simulate
 
 HEAD = """simswarm: 1
@@ -127,6 +127,19 @@ def test_a_cluster_refuses_a_selector_that_matches_no_node(target):
     with pytest.raises(NotFound, match="matched no node"):
         cluster.crash(target)
     cluster.act(crash=target, may_fail=True)
+
+
+@pytest.mark.parametrize("target", ["web.9", "wbe.1"])
+def test_a_cluster_refuses_a_fault_of_a_container_that_does_not_run(target):
+    cluster = simswarm.Cluster(managers=1, workers=0)
+    cluster.docker("service create --name web nginx")
+    cluster.advance(until="converged")
+    with pytest.raises(NotFound, match=f"no container {target} runs"):
+        cluster.act(container=target)
+    with pytest.raises(InvalidSpec, match="'target' is missing"):
+        cluster.act(container={"task": target})
+    cluster.act(container=target, may_fail=True)
+    cluster.act(container="web.m1")
 
 
 def test_an_image_counts_as_used_if_a_later_command_uses_it():

@@ -17,6 +17,7 @@ from simswarm.experiments.journal import Row, locked_folder
 from simswarm.experiments.sweep.job import run_job
 from simswarm.experiments.sweep.sweep import Plan, Sweep, plan
 from simswarm.experiments.sweep.table import Table
+from simswarm.problems import errors_at
 from simswarm.runner.results.run import warn_of_private_files
 from simswarm.runner.runner import require_swarm
 from simswarm.scenario.grammar import quantities
@@ -118,7 +119,8 @@ def _seeds(given: int | str | Iterable[int]) -> list[int]:
 def _grid(scenario: Scenario, given: Mapping[str, Iterable[Any]]) -> dict[str, list[Any]]:
     """Return the grid as lists, after the checks that a grid in a file gets."""
     grid = {path: _values(path, values) for path, values in given.items()}
-    load_changed(lock(scenario), {"sweep.grid": grid}, Path(scenario.file).parent)
+    with errors_at("the argument 'grid'"):
+        load_changed(lock(scenario), {"sweep.grid": grid}, Path(scenario.file).parent)
     return grid
 
 

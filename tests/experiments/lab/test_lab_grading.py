@@ -366,6 +366,12 @@ Node = lab.glued(lab.VERSIONS["ada-corrected"])
     assert "ready-made" in capsys.readouterr().out
 
 
+def test_a_misspelt_class_is_reported_as_missing(grade, capsys):
+    code, results = grade("class Node: pass", handin="mine.py:Ndoe")
+    assert (code, results["score"]) == (1, 0)
+    assert "define the class" in capsys.readouterr().out
+
+
 def test_the_sandbox_has_no_files_of_a_raft(isolation, grade):
     origins = [find_spec(name).origin for name in ("pysyncobj", "simswarm.raft", lab_raft.__name__)]
     origins += [origin.replace("/lib/", "/lib64/") for origin in origins]

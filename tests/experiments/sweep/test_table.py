@@ -104,6 +104,7 @@ def test_a_band_is_to_scale_and_counts_the_runs_that_it_cant_show():
         ({"grid": {TICK: [3, 3]}}, ValueError, "has a value twice"),
         ({"grid": {"env.DB_PASSWORD": ["a", "b"]}}, ScenarioError, "seems to be a secret"),
         ({"grid": {"cluster.manager": [3]}}, ScenarioError, "managers"),
+        ({"grid": {"cluster.managers": [0]}}, ScenarioError, "^the argument 'grid': "),
     ],
 )
 def test_wrong_arguments_are_refused_before_the_first_run(arguments, error, words):

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from simswarm.experiments.lab.grading.host import IMPORT_RULE
+from simswarm.experiments.lab.grading.host import IMPORT_RULE, MISSING_CLASS
 from simswarm.experiments.lab.grading.stages import Stage
 from simswarm.experiments.lab.report import Report
 from simswarm.experiments.lab.search import hunt
@@ -40,6 +40,8 @@ class Grade:
         report, stage = self.report, self.stage
         if report.findings and IMPORT_RULE in report.findings[0].outcome.message:
             return f"an import failed: {IMPORT_RULE}"
+        if report.findings and MISSING_CLASS in report.findings[0].outcome.message:
+            return f"{MISSING_CLASS}; check the spelling of its name"
         if report.findings:
             return f"violated: {report.invariant}"
         if not report.held:

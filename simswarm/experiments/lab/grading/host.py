@@ -12,6 +12,7 @@ import sys
 from functools import cache
 from importlib.machinery import SourceFileLoader
 from pathlib import Path
+from types import ModuleType
 from typing import Any
 
 import msgspec
@@ -31,6 +32,7 @@ IMPORT_RULE = (
     "a submission can import only its own files, the standard library, msgspec and the node "
     "interface of simswarm.lab; ready-made Rafts and the simulator aren't available in grading"
 )
+MISSING_CLASS = "the submission doesn't define the class to be graded"
 
 
 class Member:
@@ -63,12 +65,18 @@ class Member:
 def _load(file: Path, name: str) -> Any:
     sys.path.insert(0, str(file.parent))
     if not file.exists():  # a package, or a module in one: `raft.node`
-        return getattr(importlib.import_module(file.stem), name)
+        return _find_class(importlib.import_module(file.stem), name)
     loader = SourceFileLoader("handin" if file.stem in sys.modules else file.stem, str(file))
     spec = importlib.util.spec_from_loader(loader.name, loader)
     assert spec is not None
     module = sys.modules[loader.name] = importlib.util.module_from_spec(spec)
     loader.exec_module(module)
+    return _find_class(module, name)
+
+
+def _find_class(module: ModuleType, name: str) -> Any:
+    if not hasattr(module, name):
+        raise AttributeError(f"{MISSING_CLASS}, '{name}'")
     return getattr(module, name)
 
 
