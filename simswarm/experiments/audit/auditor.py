@@ -135,6 +135,8 @@ class Auditor:
         more: list[Experiment] = []
         if not (patched := exam.observations[Patch()]).doubt:
             more += exam.setup.after_patch(patched)
+        else:
+            more += exam.setup.retry_patch(patched)
         losing = [one.service for one in exam.findings.values() if one.check == _LOSES_REQUESTS]
         for name, profile in exam.setup.profiles.items():
             can_vary = not profile.is_start_time_known and profile.tasks <= _MAX_TASKS_TO_VARY
@@ -260,11 +262,15 @@ def _reason_to_accept(finding: Finding, accepted: Sequence[Acceptance]) -> str:
 def _doubts(exam: Examination) -> Iterator[str]:
     """Describe the experiments without a result; those with the same reason share a line."""
     by_doubt: dict[str, list[str]] = {}
+    retry = ""
     for experiment, seen in exam.observations.items():
         if seen.doubt:
             by_doubt.setdefault(seen.doubt, []).append(describe(experiment))
+        elif isinstance(experiment, Patch) and experiment.restarted:
+            retry = f"; the other services' results are for {describe(experiment)}"
     for doubt, names in by_doubt.items():
-        yield f"{', '.join(dict.fromkeys(names))}: {doubt}"
+        note = retry if describe(Patch()) in names else ""
+        yield f"{', '.join(dict.fromkeys(names))}: {doubt}{note}"
 
 
 def _open_questions(exam: Examination) -> Iterator[str]:

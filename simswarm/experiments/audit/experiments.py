@@ -77,6 +77,9 @@ class Crash:
 class Patch:
     """All nodes are drained and rebooted in turn."""
 
+    restarted: tuple[str, ...] = ()
+    """Services that get `condition: any` and aren't observed, because they would stop the patch."""
+
 
 @dataclass(frozen=True)
 class Release:
@@ -107,8 +110,9 @@ def describe(experiment: Experiment) -> str:
             return "the start of the stack"
         case Crash(is_after_patch=is_after_patch):
             return f"the failure of {experiment.words}{' after a patch' if is_after_patch else ''}"
-        case Patch():
-            return "patching all nodes"
+        case Patch(restarted):
+            assumption = f" with {', '.join(restarted)} restarted" if restarted else ""
+            return f"patching all nodes{assumption}"
         case Release(service, kind):
             return f"a {kind} release of {service}"
         case Exits(service, code):
@@ -155,6 +159,19 @@ class Setup:
             for node in dict.fromkeys(after):
                 if profile.tasks > 1 and after.count(node) >= needed > before.count(node):
                     yield Crash((node,), is_after_patch=True)
+
+    def retry_patch(self, stopped: Observation) -> Iterator[Patch]:
+        """Yield a patch for the other services, if `condition: none` has stopped the first."""
+        restarted = tuple(
+            name
+            for name, profile in self.profiles.items()
+            if profile.restart.condition == RestartCondition.NONE
+        )
+        is_cause = any(
+            effect.shortage for name, effect in stopped.services.items() if name in restarted
+        )
+        if is_cause and len(restarted) < len(self.profiles):
+            yield Patch(restarted)
 
     def _placed(self, service: str) -> tuple[str, ...]:
         assert self.baseline is not None
@@ -220,6 +237,8 @@ class Setup:
     def job(self, experiment: Experiment) -> Job:
         """Return an experiment with expectations about all services that it concerns."""
         names = [experiment.service] if isinstance(experiment, Release | Exits) else None
+        if isinstance(experiment, Patch):
+            names = [name for name in self.profiles if name not in experiment.restarted]
         watched = [self.profiles[name] for name in names or self.profiles]
         expect = [self.is_up(experiment, one.name) for one in watched]
         expect += [self.keeps_data(experiment, one.name) for one in watched if one.storage.local]
@@ -255,7 +274,7 @@ class Setup:
 
     def _window(self, experiment: Experiment) -> str:
         # As a moment, the id of a patch stands for its completion.
-        return f"{format_duration(self._begin) if experiment == Patch() else FAULT}..end"
+        return f"{format_duration(self._begin) if isinstance(experiment, Patch) else FAULT}..end"
 
     @property
     def _begin(self) -> Duration:
@@ -264,7 +283,12 @@ class Setup:
 
     def scenario(self, experiment: Experiment) -> Json:
         """Return an experiment as a scenario without expectations."""
-        data = self.subject.scenario_data
+        subject = self.subject
+        if isinstance(experiment, Patch) and experiment.restarted:
+            policy = {"deploy": {"restart_policy": {"condition": "any"}}}
+            services = dict.fromkeys(experiment.restarted, policy)
+            subject = subject.overridden(services, {}, subject.version)
+        data = subject.scenario_data
         images = {name: dict(keys) for name, keys in data.get("images", {}).items()}
         for keys in images.values():
             if keys.get("listen") == "never":  # it is up while it runs

@@ -123,3 +123,16 @@ def test_an_oversized_service_with_data_is_audited_with_smaller_numbers(tmp_path
     assert report.findings[0].key == ("data-left-behind", "app")
     assert report.unchecked[0].startswith("app as written, since it has 1,000 replicas")
     assert report.changes.override == {}
+
+
+@pytest.mark.slow
+def test_a_service_that_stops_the_patch_hides_no_outage_of_another(tmp_path):
+    pinned = {"placement": {"constraints": ["node.hostname==w1"]}}
+    fragile = {"replicas": 2, "restart_policy": {"condition": "none"}}
+    services = {
+        "web": {"image": "nginx:1", "ports": ["80:80"], "deploy": pinned},
+        "api": {"image": "api:1", "ports": ["81:81"], "deploy": fragile},
+    }
+    report = audited(tmp_path, services, cluster={"managers": 1, "workers": 1})
+    assert ("patching", "web") in [entry.finding.key for entry in report.entries]
+    assert "with api restarted" in report.unchecked[0]
