@@ -7,7 +7,7 @@ PIP    := $(BIN)/python -m pip --disable-pip-version-check --quiet
 PARALLEL := $(BIN)/python -m pytest -n 2 --dist worksteal
 
 .PHONY: demo test test-quick test-long determinism soak lint docs coverage mutation fuzz bench \
-  figures notebooks release lock clean
+  figures notebooks release lock clean test-live-long low-priority-checks
 
 demo: $(VENV)/.demo
 	$(BIN)/simswarm demo
@@ -24,8 +24,14 @@ test-quick: $(VENV)/.test
 
 test-long: $(VENV)/.test
 	$(PARALLEL) -m "slow and not soak" -rs --durations 10 --ignore=tests/worlds/live
+	$(MAKE) --jobs 2 test-live-long low-priority-checks
+
+test-live-long: $(VENV)/.test
 	$(BIN)/python -m pytest -m "slow and not soak" -rs --durations 5 tests/worlds/live
-	$(MAKE) --jobs 2 determinism docs coverage
+
+# The long live tests mostly wait. At the lowest priority, these checks use that idle time.
+low-priority-checks: $(VENV)/.test
+	nice -n 19 $(MAKE) determinism docs coverage
 
 determinism: $(VENV)/.test
 	$(BIN)/python -m tests.determinism
