@@ -72,7 +72,9 @@ def test_code_of_gossip_runs_only_if_it_is_on(gossip):
     with cProfile.Profile(builtins=False) as profile:
         swarm.docker("service create --name web -p 8080:80 nginx")
         swarm.advance("2s")
-    files = {Path(entry.code.co_filename).as_posix() for entry in profile.getstats()}
+    # Python 3.14 lists some built-in functions by name, even with `builtins=False`.
+    functions = [entry.code for entry in profile.getstats() if not isinstance(entry.code, str)]
+    files = {Path(function.co_filename).as_posix() for function in functions}
     for part in ("simswarm/swarm/gossip/", "node/networks.py", "check/gossip.py"):
         assert any(part in file for file in files) == gossip
 
