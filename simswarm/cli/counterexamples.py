@@ -102,7 +102,8 @@ def print_story(found: Counterexample, path: Path | None) -> None:
         from simswarm.report.viewer.narrative import Transcript, narrate
         from simswarm.report.viewer.raft_trace import raft_steps
 
-        steps = narrate(Transcript(raft_steps(done.records)), found.message)
+        # Only the recording has the full trace, with every message.
+        steps = narrate(Transcript(raft_steps(done.recording().records)), found.message)
         for line in ("what the members did", *steps, ""):
             put_detail(line, wrap=False)
     show.verdicts(done)
