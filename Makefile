@@ -14,12 +14,12 @@ demo: $(VENV)/.demo
 	@echo
 	$(BIN)/simswarm audit scenarios/teaching/shop.yml || test $$? = 1  # 1: it has found something
 
-# Live tests run in real time, so nothing else runs beside them. Other steps share the two cores.
+# Live tests run in real time, so they get a core of their own while lint uses the other core.
 test: $(VENV)/.test
 	$(MAKE) --jobs 2 lint test-quick
-	$(BIN)/python -m pytest -m "not slow" -rs tests/worlds/live
 
 test-quick: $(VENV)/.test
+	$(BIN)/python -m pytest -m "not slow" -rs tests/worlds/live
 	$(PARALLEL) -m "not slow" -rs --ignore=tests/worlds/live
 
 test-long: $(VENV)/.test

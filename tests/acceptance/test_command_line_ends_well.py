@@ -148,11 +148,13 @@ def test_ctrl_c_keeps_what_was_run(here):
     assert again.wait(timeout=120) == 0
 
 
+@pytest.mark.slow
 def test_closed_streams_are_no_bug(here):
     command = f"{sys.executable} -m simswarm run tiny.yaml >&- 2>&-"
     assert subprocess.run(command, shell=True, cwd=here, check=False).returncode == 0
 
 
+@pytest.mark.slow
 def test_a_full_disk_is_no_bug(here):
     command = f"{sys.executable} -m simswarm run tiny.yaml >/dev/full"
     done = subprocess.run(
@@ -162,6 +164,7 @@ def test_a_full_disk_is_no_bug(here):
     assert "No space left" in done.stderr
 
 
+@pytest.mark.slow
 def test_streams_that_know_few_characters_lose_nothing(here):
     (here / "tiny.yaml").write_text(SCENARIO.replace("name: up", 'name: "✓ \\ud83d\\ude00"'))
     environment = {**os.environ, "PYTHONIOENCODING": "ascii"}

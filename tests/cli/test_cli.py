@@ -416,6 +416,7 @@ def test_the_module_is_the_same_program():
     assert done.stdout.startswith("simswarm ")
 
 
+@pytest.mark.slow
 def test_a_reader_that_has_had_enough_ends_nothing_badly(cli, here):
     cli("run", "tiny.yaml", "-q")
     command = f"{sys.executable} -m simswarm trace last | head -1; echo ${{PIPESTATUS[0]}}"
@@ -529,6 +530,7 @@ def test_a_sweep_names_failed_seeds_with_a_command_that_repeats_them(here, capsy
     assert json.loads(capsys.readouterr().out)["digest"] in (here / "o/runs.csv").read_text()
 
 
+@pytest.mark.slow
 def test_run_prints_its_first_line_before_it_imports_the_simulator(here):
     command = [sys.executable, "-X", "importtime", "-m", "simswarm", "run", "tiny.yaml"]
     printed = subprocess.run(command, capture_output=True, text=True, check=True).stderr

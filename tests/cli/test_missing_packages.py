@@ -119,6 +119,7 @@ assert lab.hunt(Alone, members=1, seeds=3).held
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("line", ["demo", "check leader-crash", "lab"])
 def test_simulations_run_without_posix(line, tmp_path):
     posix = ("fcntl", "resource", "pwd", "termios", "grp")

@@ -217,6 +217,7 @@ def test_threads_of_one_worker_take_turns():
     assert max(most) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "scheduler", "said"),
     [

@@ -75,6 +75,7 @@ def test_what_counts_as_ready(service, image, opening):
     assert not [one for one in done.trace.records("engine.container") if one.t >= 0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("service", "image", "reason"),
     [
@@ -181,6 +182,7 @@ def test_plots_name_a_deploy_by_its_id():
     assert event_marks(records) == [(1.0, "v2: stack deploy")]
 
 
+@pytest.mark.slow
 def test_time_0_waits_until_every_node_knows_who_is_on_each_network(monkeypatch):
     scenario = """
 simswarm: 1

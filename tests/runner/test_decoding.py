@@ -103,6 +103,7 @@ def test_a_large_swarm_shares_tasks_and_runs_the_same():
     assert sharing.world.digest == plain.world.digest
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("start", "shares"),
     [

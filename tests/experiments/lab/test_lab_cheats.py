@@ -42,6 +42,7 @@ def failure(node, stage):
     return grade_stage(node, stage, "pepper", lambda line: None).failure
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stage", STAGES, ids=lambda stage: stage.profile)
 @pytest.mark.parametrize("cheat", FINDINGS)
 def test_a_cheat_fails_every_stage(cheat, stage):
@@ -75,6 +76,7 @@ def test_a_single_member_that_serves_only_late_meets_the_faults():
     assert report.plan.faults[0].at > cheats.Late.WAIT * report.plan.max_election_timeout
 
 
+@pytest.mark.slow
 def test_six_seeds_in_a_row_find_a_group_that_depends_on_one_member():
     for first in range(0, 60, 5):
         seeds = range(first, first + 6)

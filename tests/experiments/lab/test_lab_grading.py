@@ -216,6 +216,7 @@ def test_stages_give_points_and_each_lost_one_comes_with_a_page(grade):
     assert not list(Path().glob("*.html"))
 
 
+@pytest.mark.slow
 def test_a_hand_in_can_be_a_package(grade):
     Path("ada/raft").mkdir(parents=True)
     Path("ada/raft/service.py").write_text(SERVICE)

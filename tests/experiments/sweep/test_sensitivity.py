@@ -60,6 +60,7 @@ def test_verdict_that_fails_now_says_when_it_would_hold() -> None:
     assert 1.9e9 < flip.value < 2.5e9
 
 
+@pytest.mark.slow
 def test_failed_seeds_are_named_with_commands_that_repeat_them(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     pool = executor.Workers(ThreadPoolExecutor(1), 1)

@@ -60,6 +60,7 @@ def test_the_tcp_port_refuses_connections_for_a_time(server):
     assert status(http.client.HTTPConnection("127.0.0.1", server.port)) == 200
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "text"),
     [

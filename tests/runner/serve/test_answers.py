@@ -255,6 +255,7 @@ def test_the_gateway_bridge_is_pruned_only_without_an_ingress_network(small):
     assert small.send("GET", "/networks/docker_gwbridge").status == 404
 
 
+@pytest.mark.slow
 def test_a_restarted_node_is_pending_until_it_has_had_a_session(small):
     def state():
         return small.get("/info", "w1")["Swarm"]["LocalNodeState"]

@@ -53,6 +53,7 @@ def test_a_kill_keeps_written_data_but_no_buffer_and_runs_no_finally():
     assert contents(write_once, kill()) == {"synced\nwritten\n"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("faults", [[power_loss()], [kill(), power_loss(500)]])
 def test_a_power_loss_may_drop_data_that_was_not_synced(faults):
     assert contents(write_once, *faults) == {"synced\n", "synced\nwritten\n"}

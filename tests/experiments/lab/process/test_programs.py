@@ -211,6 +211,7 @@ def test_any_node_of_maelstrom_may_answer_and_answers_are_checked(tmp_path, star
     assert invariant or outcome.counters["answers"] == outcome.counters["operations"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "code", "text"),
     [

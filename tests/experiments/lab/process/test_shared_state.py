@@ -53,6 +53,7 @@ def in_closure(enclosed):
     return InClosure
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("adapter", "name"),
     [(InGlobal, "VALUES"), (InClass, "registers"), (in_closure({}), "enclosed")],
@@ -115,6 +116,7 @@ def test_constants_loggers_and_lists_that_only_grow_are_no_shared_state():
     assert seen
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("body", "warns"),
     [
