@@ -99,3 +99,11 @@ def test_the_record_of_a_copied_project_is_ignored():
     Path("out").mkdir()
     with pytest.raises(InvalidUsage, match="found no sweep or run"):
         find_latest(sweeps=True, runs=True)
+
+
+def test_a_huge_grid_is_refused_before_its_cells_are_loaded(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    values = ",".join(map(str, range(1, 102)))
+    grid = [f"--grid=cluster.{key}={values}" for key in ("managers", "workers", "task_history")]
+    assert run(["sweep", "leader-crash", *grid]) == 2
+    assert "at most 1,000,000 runs" in capsys.readouterr().err

@@ -120,6 +120,19 @@ class Plan(Value, frozen=True):
         ]
 
 
+def check_run_count(grid: Mapping[str, Sequence[object]], seed_count: int) -> None:
+    """Check the size of a sweep without enumerating its cells.
+
+    Raises:
+        ScenarioError: the sweep has more than `MAX_RUNS` runs.
+    """
+    if (total := seed_count * prod(map(len, grid.values()))) > MAX_RUNS:
+        raise ScenarioError(
+            f"expected a sweep of at most {MAX_RUNS:,} runs, found {total:,}: "
+            "use fewer seeds or a smaller grid"
+        )
+
+
 def plan(
     scenario: Scenario,
     seeds: Sequence[int] | None = None,
@@ -139,11 +152,7 @@ def plan(
     if measures is None and described:
         measures = described.measure
     chosen = tuple(seeds if seeds is not None else described.seeds if described else range(1, 101))
-    if (total := len(chosen) * prod(map(len, grid.values()))) > MAX_RUNS:
-        raise ScenarioError(
-            f"expected a sweep of at most {MAX_RUNS:,} runs, found {total:,}: "
-            "use fewer seeds or a smaller grid"
-        )
+    check_run_count(grid, len(chosen))
     found = tuple(cells(grid))
     text = lock(scenario)
     warnings = dict(scenario.origin.file_warnings)
