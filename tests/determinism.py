@@ -3,7 +3,8 @@
     python -m tests.determinism              the matrix (part of the longer suite)
     python -m tests.determinism JOB FILE…    one process's digests, as JSON (what the matrix calls)
 
-Every shipped scenario is run once, for a baseline and a bundle. Then it is run with the full trace,
+Every shipped scenario is run once, for a baseline and a bundle. The baseline must equal the results
+pinned in `digests.json` (see `digests.py`). Then the scenario is run with the full trace,
 stopped at random moments and continued as a fork with nothing injected; and its bundle is replayed
 with `--verify`. Each of the two has its own PYTHONHASHSEED, the scenarios in reverse order, and
 another supported Python if this machine has one (in a virtual environment, kept in .venvs/).
@@ -30,14 +31,16 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import redirect_stdout
 from pathlib import Path
 
+import msgspec
+
 from simswarm.cli.app import run as simswarm
 from simswarm.runner.fork import forked
 from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.runner import ScenarioRunner, play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
+from tests.digests import HINT, ROOT, Result, describe_changes, read_baseline, shipped
 
-ROOT = Path(__file__).resolve().parents[1]
 VERSIONS = ("3.11", "3.12", "3.13", "3.14")
 IS_LONG = bool(os.environ.get("SIMSWARM_LONG"))
 FORKS = 20 if IS_LONG else 4
@@ -45,11 +48,6 @@ FORKS = 20 if IS_LONG else 4
 SAMPLE_STEP = 1 if IS_LONG else 7
 PROCESSES = 2
 Digests = dict[str, str]
-
-
-def shipped() -> list[str]:
-    """Every scenario of the repository, by path."""
-    return sorted(str(path.relative_to(ROOT)) for path in (ROOT / "scenarios").rglob("*.yaml"))
 
 
 def bundle_of(file: str, folder: Path) -> Path:
@@ -167,6 +165,19 @@ class Matrix:
         arguments = (job, *files, "--bundles", self.bundles, *options)
         return self.processes.submit(elsewhere, python, hash_seed, *arguments)
 
+    def compare_with_pinned(self) -> None:
+        """Count the baseline's results that equal those in `digests.json`."""
+        results = {
+            file: msgspec.convert(Bundle(bundle_of(file, Path(self.bundles))).result, Result)
+            for file in self.baseline
+        }
+        changes = describe_changes(read_baseline(), results)
+        self.failed += len(changes)
+        self.passed += len(results) - len(changes)
+        if changes:
+            print(*changes, HINT, sep="\n")
+        print(f"pinned results: {len(results)} compared", flush=True)
+
     def compare(self, what: str, found: Future[Digests], *, equal: bool = True) -> None:
         """Count the digests that are the baseline's; if not `equal`, those that are not."""
         for file, digest in found.result().items():
@@ -189,6 +200,7 @@ def matrix(files: list[str]) -> int:
         versions = dict(pythons())
         same = {"a process each": table.start(mine, "random", "alone", sample)}
         table.baseline = baseline.result()
+        table.compare_with_pinned()
         others = [*versions.items(), ("as here", mine), ("as here", mine)]
         version, python = others[0]
         same[f"Python {version}, PYTHONHASHSEED 1, full trace, {FORKS} forks"] = table.start(
