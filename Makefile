@@ -5,6 +5,7 @@ BIN    := $(VENV)/bin
 PIP    := $(BIN)/python -m pip --disable-pip-version-check --quiet
 # Each worker gets tests that follow each other, so few fixtures of modules are built twice.
 PARALLEL := $(BIN)/python -m pytest -n 2 --dist worksteal
+REAL_TIME := tests/worlds/live $(wildcard tests/live/test_*.py)
 
 .PHONY: demo test test-quick test-long determinism soak lint docs coverage mutation fuzz bench \
   figures notebooks release lock clean test-live-long low-priority-checks
@@ -19,15 +20,15 @@ test: $(VENV)/.test
 	$(MAKE) --jobs 2 lint test-quick
 
 test-quick: $(VENV)/.test
-	$(BIN)/python -m pytest -m "not slow" -rs tests/worlds/live
-	$(PARALLEL) -m "not slow" -rs --ignore=tests/worlds/live
+	$(BIN)/python -m pytest -m "not slow" -rs $(REAL_TIME)
+	$(PARALLEL) -m "not slow" -rs $(REAL_TIME:%=--ignore=%)
 
 test-long: $(VENV)/.test
-	$(PARALLEL) -m "slow and not soak" -rs --durations 10 --ignore=tests/worlds/live
+	$(PARALLEL) -m "slow and not soak" -rs --durations 10 $(REAL_TIME:%=--ignore=%)
 	$(MAKE) --jobs 2 test-live-long low-priority-checks
 
 test-live-long: $(VENV)/.test
-	$(BIN)/python -m pytest -m "slow and not soak" -rs --durations 5 tests/worlds/live
+	$(BIN)/python -m pytest -m "slow and not soak" -rs --durations 5 $(REAL_TIME)
 
 # The long live tests mostly wait. At the lowest priority, these checks use that idle time.
 low-priority-checks: $(VENV)/.test
@@ -38,8 +39,8 @@ determinism: $(VENV)/.test
 
 # Long random searches. Each call draws other examples; what it finds becomes a test.
 soak: $(VENV)/.test
-	SIMSWARM_LONG=1 $(PARALLEL) -m soak --durations 0 --ignore=tests/worlds/live
-	SIMSWARM_LONG=1 $(BIN)/python -m pytest -m soak --durations 0 tests/worlds/live
+	SIMSWARM_LONG=1 $(PARALLEL) -m soak --durations 0 $(REAL_TIME:%=--ignore=%)
+	SIMSWARM_LONG=1 $(BIN)/python -m pytest -m soak --durations 0 $(REAL_TIME)
 	SIMSWARM_LONG=1 $(BIN)/python -m tests.determinism
 
 lint: $(VENV)/.test

@@ -16,10 +16,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-    from simswarm.experiments.api import run
-    from simswarm.experiments.audit.auditor import audit
-    from simswarm.experiments.sweep.api import sweep
-    from simswarm.experiments.sweep.table import Table
+    from simswarm.analysis.audit.auditor import audit
+    from simswarm.analysis.sweep.api import sweep
+    from simswarm.analysis.sweep.table import Table
+    from simswarm.api import run
     from simswarm.runner.cluster import Cluster, CommandFailed
     from simswarm.runner.results.run import Run
     from simswarm.scenario.loading.load import load_scenario
@@ -45,11 +45,11 @@ _HOMES = {
     "CommandFailed": "simswarm.runner.cluster",
     "Run": "simswarm.runner.results.run",
     "Scenario": "simswarm.scenario.model",
-    "Table": "simswarm.experiments.sweep.table",
-    "audit": "simswarm.experiments.audit.auditor",
+    "Table": "simswarm.analysis.sweep.table",
+    "audit": "simswarm.analysis.audit.auditor",
     "load_scenario": "simswarm.scenario.loading.load",
-    "run": "simswarm.experiments.api",
-    "sweep": "simswarm.experiments.sweep.api",
+    "run": "simswarm.api",
+    "sweep": "simswarm.analysis.sweep.api",
 }
 
 

@@ -15,14 +15,14 @@ from math import nan
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from simswarm.experiments.executor import process_pool
-from simswarm.experiments.sweep.job import BUG, Cell, Job, run_job
-from simswarm.experiments.sweep.sweep import sample
+from simswarm.analysis.sweep.job import BUG, Cell, Job, run_job
+from simswarm.analysis.sweep.sweep import sample
+from simswarm.files.userfiles import write_file
 from simswarm.report.figure import COLOURS, FAULT, Drawing, new_figure
 from simswarm.report.sample import Sample, format_bound
+from simswarm.runner.executor import process_pool
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
-from simswarm.userfiles import write_file
 from tools.origin import ROOT, written_by
 
 if TYPE_CHECKING:

@@ -13,9 +13,9 @@ from collections.abc import Iterator
 from concurrent.futures import Executor
 from pathlib import Path
 
-from simswarm.experiments.executor import process_pool
-from simswarm.experiments.validate.runs import read_real_run
-from simswarm.experiments.validate.showing import WORDS, real_text, simulated_text
+from simswarm.live.validate.runs import read_real_run
+from simswarm.live.validate.showing import WORDS, real_text, simulated_text
+from simswarm.runner.executor import process_pool
 from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.loading.load import load_scenario
 from tools.origin import ROOT, written_by

@@ -17,9 +17,9 @@ from concurrent.futures import Executor
 from itertools import groupby
 from pathlib import Path
 
-from simswarm.experiments.compare.judging import ENOUGH, Comparison, compare
-from simswarm.experiments.compare.recorded import read_recording
-from simswarm.experiments.compare.showing import (
+from simswarm.live.compare.judging import ENOUGH, Comparison, compare
+from simswarm.live.compare.recorded import read_recording
+from simswarm.live.compare.showing import (
     equal_facts,
     is_notable,
     phase_title,
@@ -27,8 +27,8 @@ from simswarm.experiments.compare.showing import (
     row_title,
     summary,
 )
-from simswarm.experiments.compare.sides import sample
-from simswarm.experiments.executor import process_pool
+from simswarm.live.compare.sides import sample
+from simswarm.runner.executor import process_pool
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
 from simswarm.swarm.base.edition import ENGINE

@@ -17,8 +17,8 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from simswarm.experiments.executor import process_pool
 from simswarm.report.sample import Sample, ecdf, quantile_rows, share_interval
+from simswarm.runner.executor import process_pool
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.trace import TraceRecord

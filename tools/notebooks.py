@@ -17,7 +17,7 @@ import jupytext
 import nbclient
 import nbformat
 
-from simswarm.userfiles import write_file
+from simswarm.files.userfiles import write_file
 
 FOLDER = Path(__file__).resolve().parents[1] / "notebooks"
 NO_PAGE = "Run this cell to get an interactive page of the run."

@@ -21,7 +21,7 @@ from playwright.sync_api import sync_playwright
 
 import simswarm
 from simswarm.cli.app import run as command
-from simswarm.userfiles import replacing
+from simswarm.files.userfiles import replacing
 
 ROOT = Path(__file__).resolve().parents[1]
 PICTURES = ROOT / "docs" / "pictures"

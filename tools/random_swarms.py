@@ -4,7 +4,7 @@
 
 A scenario is a swarm with services. For a minute and a half there are updates, drains and faults
 of all forms; then all faults but the loss of disks are undone. The swarm must converge within the
-time that its own settings allow (`simswarm/experiments/testing/bound.py`), and then create no more
+time that its own settings allow (`simswarm/testing/bound.py`), and then create no more
 tasks. All invariants must hold. Scenarios that fail are written to `.simswarm/failures/`, and the
 command fails.
 
@@ -25,10 +25,10 @@ from pathlib import Path
 from hypothesis import HealthCheck, Phase, given, seed, settings
 
 import simswarm
-from simswarm.experiments.executor import process_pool
-from simswarm.experiments.testing.strategies import Drawn, broken, scenarios
+from simswarm.runner.executor import process_pool
 from simswarm.runner.results.run import Run
 from simswarm.swarm.base.time import SECOND, parse_duration
+from simswarm.testing.strategies import Drawn, broken, scenarios
 from tools.benchmarks.machine import describe
 from tools.benchmarks.running import ROOT
 from tools.origin import written_by

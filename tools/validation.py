@@ -20,13 +20,13 @@ from concurrent.futures import Executor, ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
-from simswarm.experiments.executor import process_pool
-from simswarm.experiments.validate.calibration import calibrate, calibrated_text
-from simswarm.experiments.validate.prediction import Prediction
-from simswarm.experiments.validate.runs import REAL_COLUMNS, RealRun, read_real_run, simulate
-from simswarm.experiments.validate.score import Score, scores
-from simswarm.experiments.validate.showing import WORDS, real_text, simulated_text
-from simswarm.experiments.validate.validation import Validation, judge, simulated_scenario
+from simswarm.live.validate.calibration import calibrate, calibrated_text
+from simswarm.live.validate.prediction import Prediction
+from simswarm.live.validate.runs import REAL_COLUMNS, RealRun, read_real_run, simulate
+from simswarm.live.validate.score import Score, scores
+from simswarm.live.validate.showing import WORDS, real_text, simulated_text
+from simswarm.live.validate.validation import Validation, judge, simulated_scenario
+from simswarm.runner.executor import process_pool
 from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock

@@ -38,8 +38,7 @@ from simswarm.cli.state import (
 )
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
 from simswarm.cli.variables import ENV, ENV_FILE, variable_settings, without_secrets
-from simswarm.swarm.base.words import plural
-from simswarm.userfiles import (
+from simswarm.files.userfiles import (
     ByProduct,
     check_outputs,
     check_writable,
@@ -47,13 +46,14 @@ from simswarm.userfiles import (
     real_path,
     write_file,
 )
+from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
     from concurrent.futures import Executor
 
-    from simswarm.experiments.audit.checks import Severity
-    from simswarm.experiments.audit.report import Report
-    from simswarm.experiments.audit.subject import Subject
+    from simswarm.analysis.audit.checks import Severity
+    from simswarm.analysis.audit.report import Report
+    from simswarm.analysis.audit.subject import Subject
 
 AUDITS = Path(".simswarm/audit")
 STACK = Annotated[
@@ -109,10 +109,10 @@ def audit(
     Each node dies, all are patched, and each service gets a good and a broken release. Findings are
     data (a task starts without it), outage (until somebody acts) and blip (it heals by itself).
     """
-    from simswarm.experiments.audit.auditor import Auditor
-    from simswarm.experiments.audit.earlier_override import read_earlier_override
-    from simswarm.experiments.audit.subject import read_subject
-    from simswarm.experiments.executor import open_workers
+    from simswarm.analysis.audit.auditor import Auditor
+    from simswarm.analysis.audit.earlier_override import read_earlier_override
+    from simswarm.analysis.audit.subject import read_subject
+    from simswarm.runner.executor import open_workers
 
     began, files, nodes = time.monotonic(), _files(stack), dict[str, str]()
     if from_swarm and on is not None:
@@ -169,8 +169,8 @@ def _files(argument: str | None) -> list[Path]:
 def _copy_swarm(out: Path, *, with_services: bool) -> tuple[Path, dict[str, str]]:
     """Save a copy of the running swarm. Return its scenario, and the node of each single task."""
     from simswarm.cli.init import read_running_swarm
-    from simswarm.experiments.journal import short_id
-    from simswarm.runner.serve.from_swarm.swarm_copy import SCENARIO_FILE, SwarmCopy
+    from simswarm.live.from_swarm.swarm_copy import SCENARIO_FILE, SwarmCopy
+    from simswarm.runner.journal import short_id
 
     copy = SwarmCopy(read_running_swarm(None), with_env=False, with_configs=False)
     files = copy.files() if with_services else copy.nodes_alone()
@@ -195,8 +195,8 @@ def _identify_stack(
     env_files: Sequence[Path] | None,
 ) -> str:
     """Return digits that tell this stack from others whose first file has the same name."""
-    from simswarm.experiments.audit.showing import is_override_file
-    from simswarm.experiments.journal import short_id
+    from simswarm.analysis.audit.showing import is_override_file
+    from simswarm.runner.journal import short_id
 
     # With audit's own fixes it is still the same stack, whose fixed findings should disappear.
     own = [file for file in files if not is_override_file(file)]
@@ -206,7 +206,7 @@ def _identify_stack(
 
 def _check_outputs(subject: Subject, folder: Path, fix: Path | None, save: Path | None) -> None:
     """Fail before the runs if a file must not be written, and warn if it can't be."""
-    from simswarm.experiments.audit.saving import require_replaceable
+    from simswarm.analysis.audit.saving import require_replaceable
 
     check_outputs({"--fix": fix, "--save": save}, folder.parent)
     for description, path in (("the fixes", fix), ("the page", save)):
@@ -228,7 +228,7 @@ def _check_outputs(subject: Subject, folder: Path, fix: Path | None, save: Path 
 
 def _save_scenarios(report: Report, folder: Path) -> Path | None:
     """Write the scenario of each finding. Return their directory; None if they aren't saved."""
-    from simswarm.experiments.audit.saving import save_scenarios
+    from simswarm.analysis.audit.saving import save_scenarios
 
     scenarios = {entry.file_name: entry.finding.scenario for entry in report.entries}
     with ByProduct("the findings' scenarios; --out DIR names another directory"):
@@ -237,7 +237,7 @@ def _save_scenarios(report: Report, folder: Path) -> Path | None:
 
 
 def _write_page(report: Report, folder: Path | None, pool: Executor, path: Path) -> None:
-    from simswarm.experiments.audit.page import audit_page
+    from simswarm.analysis.audit.page import audit_page
 
     check_writable(path)  # before all findings are run again
     with activity("writing the page"):
@@ -246,7 +246,7 @@ def _write_page(report: Report, folder: Path | None, pool: Executor, path: Path)
 
 
 def _show(report: Report, folder: Path | None, fail_on: Severity, seconds: float) -> None:
-    from simswarm.experiments.audit.showing import WIDTH, outcomes, text
+    from simswarm.analysis.audit.showing import WIDTH, outcomes, text
 
     total = f"{report.counts()} · {plural(report.runs, 'run')}"
     if known := sum(not entry.is_new for entry in report.entries):
@@ -264,9 +264,9 @@ def _show(report: Report, folder: Path | None, fail_on: Severity, seconds: float
 
 
 def _write_fixes(report: Report, subject: Subject, path: Path, nodes: Mapping[str, str]) -> None:
-    from simswarm.experiments.audit.earlier_override import read_earlier_override
-    from simswarm.experiments.audit.saving import save_generated
-    from simswarm.experiments.audit.showing import commands, override_file
+    from simswarm.analysis.audit.earlier_override import read_earlier_override
+    from simswarm.analysis.audit.saving import save_generated
+    from simswarm.analysis.audit.showing import commands, override_file
 
     files = dict.fromkeys((*(source.document.file for source in subject.sources), str(path)))
     deploy = f"docker stack deploy {' '.join(f'-c {shlex.quote(file)}' for file in files)} STACK"

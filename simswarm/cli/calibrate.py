@@ -14,11 +14,11 @@ from simswarm.cli.bundles import open_bundle
 from simswarm.cli.exits import OK, UNDECIDED, InvalidUsage, guarded
 from simswarm.cli.progress import activity
 from simswarm.cli.state import put, put_detail, put_result, put_text
+from simswarm.files.userfiles import check_outputs, write_file
 from simswarm.swarm.base.words import plural
-from simswarm.userfiles import check_outputs, write_file
 
 if TYPE_CHECKING:
-    from simswarm.experiments.validate.calibration import Calibration
+    from simswarm.live.validate.calibration import Calibration
     from simswarm.runner.results.bundle import Bundle
     from simswarm.scenario.model import Scenario
 
@@ -36,8 +36,8 @@ def calibrate(
     ] = None,
 ) -> None:
     """Measure the times of images, boots and the network in real runs, for their scenario."""
-    from simswarm.experiments.validate import calibration
-    from simswarm.experiments.validate.runs import read_real_run
+    from simswarm.live.validate import calibration
+    from simswarm.live.validate.runs import read_real_run
     from simswarm.scenario.loading.load import load_locked
 
     if out is not None and out.suffix not in (".yaml", ".yml"):
@@ -75,7 +75,7 @@ def calibrate(
 
 def _require_same_swarm(bundle: Bundle, scenario: Scenario, source: Path) -> None:
     """Refuse to mix the times of different stacks or clusters. Their timelines may differ."""
-    from simswarm.experiments.compare.scenarios import compare_scenarios
+    from simswarm.live.compare.scenarios import compare_scenarios
     from simswarm.runner.results.changes import list_changes
 
     settings = [
@@ -106,7 +106,7 @@ def _last() -> list[Bundle]:
 
 
 def _write(path: Path, scenario: Scenario, found: Calibration, runs: int) -> None:
-    from simswarm.experiments.validate.calibration import calibrated_text
+    from simswarm.live.validate.calibration import calibrated_text
 
     remarks = [
         f"{scenario.name}, with the times of {plural(runs, 'real run')} (simswarm calibrate)"
@@ -119,8 +119,8 @@ def _write(path: Path, scenario: Scenario, found: Calibration, runs: int) -> Non
 
 
 def _show(found: Calibration, paths: Sequence[str]) -> None:
-    from simswarm.experiments.validate.calibration import ENOUGH_SAMPLES
-    from simswarm.experiments.validate.showing import aligned
+    from simswarm.live.validate.calibration import ENOUGH_SAMPLES
+    from simswarm.live.validate.showing import aligned
     from simswarm.scenario.loading.write import flow
 
     put_text(f"measured in {', '.join(Path(path).name for path in paths)}")

@@ -13,7 +13,7 @@ from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variable_settings
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
-    from simswarm.problems import Problem
+    from simswarm.files.problems import Problem
 
 
 @guarded
@@ -58,7 +58,7 @@ def _problems(file: str, settings: dict[str, Any]) -> list[Problem]:
 
     reading, _ = read(path, settings)
     if reading is not None and reading.scenario.hunt is not None:
-        from simswarm.experiments.hunt.planfile import check as hunt_problems
+        from simswarm.hunt.planfile import check as hunt_problems
 
         return hunt_problems(path)
     return scenario_problems(path, settings)

@@ -15,9 +15,9 @@ from simswarm.cli.sweep import JOBS, read_seeds
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
-    from simswarm.experiments.compare.history import History
-    from simswarm.experiments.compare.judging import Comparison
-    from simswarm.experiments.compare.sides import ComparedRun
+    from simswarm.live.compare.history import History
+    from simswarm.live.compare.judging import Comparison
+    from simswarm.live.compare.sides import ComparedRun
     from simswarm.runner.results.result import Json
 
 
@@ -38,8 +38,8 @@ def compare(
 
     Random results are compared with those of the run's scenario over many seeds.
     """
-    from simswarm.experiments.compare import judging, sides
-    from simswarm.experiments.compare.phases import shared_steps
+    from simswarm.live.compare import judging, sides
+    from simswarm.live.compare.phases import shared_steps
     from simswarm.runner.results.changes import list_changes
 
     recorded, result = sides.open_reference(reference)
@@ -69,7 +69,7 @@ def compare(
 
 def _find_other_settings(reference: Path, side: ComparedRun) -> list[str]:
     """Describe how the scenarios of the two sides differ, apart from their expectations."""
-    from simswarm.experiments.compare.scenarios import compare_scenarios
+    from simswarm.live.compare.scenarios import compare_scenarios
     from simswarm.runner.results.bundle import Bundle
     from simswarm.scenario.loading.load import load_locked
 
@@ -85,7 +85,7 @@ def _find_other_settings(reference: Path, side: ComparedRun) -> list[str]:
 
 def _as_it_ran(side: ComparedRun, result: Json, recorded: list[History]) -> ComparedRun:
     """Give a side's scenario the conditions of a real run."""
-    from simswarm.experiments.compare.sides import as_it_ran
+    from simswarm.live.compare.sides import as_it_ran
     from simswarm.scenario.loading.load import load_locked
     from simswarm.scenario.loading.write import lock
 
@@ -99,8 +99,8 @@ def _simulate_seeds(
     side: ComparedRun, seeds: list[int] | None, workers: int | None
 ) -> list[History]:
     """Simulate the run's scenario once per seed."""
-    from simswarm.experiments.compare.sides import sample
-    from simswarm.experiments.executor import process_pool
+    from simswarm.live.compare.sides import sample
+    from simswarm.runner.executor import process_pool
 
     chosen = seeds if seeds is not None else side.seeds
     say(f"simulating {side.name} with {plural(len(chosen), 'seed')}")
@@ -109,7 +109,7 @@ def _simulate_seeds(
 
 
 def _show(reference: str, side: ComparedRun, comparison: Comparison, doubt: str | None) -> None:
-    from simswarm.experiments.compare.showing import headline, lines, summary
+    from simswarm.live.compare.showing import headline, lines, summary
 
     first, second = comparison.sources
     runs, played = plural(comparison.runs, f"{first} run"), plural(comparison.seeds, "seed")

@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING, Any
 
 from simswarm.cli.progress import activity
 from simswarm.cli.state import put, put_detail
+from simswarm.files.userfiles import ByProduct, write_file
 from simswarm.swarm.base.printable import printable_inline
 from simswarm.swarm.base.words import plural
-from simswarm.userfiles import ByProduct, write_file
 
 if TYPE_CHECKING:
-    from simswarm.experiments.hunt.target import Counterexample, OnText
+    from simswarm.hunt.target import Counterexample, OnText
     from simswarm.runner.results.run import Run
 
 
@@ -68,7 +68,7 @@ def save_counterexample(found: Counterexample, path: Path) -> Path | None:
 
 def rerun(found: Counterexample, path: Path | None) -> Run:
     """Run a counterexample: from its file if it was saved, so that line numbers refer to that."""
-    from simswarm.experiments.api import run
+    from simswarm.api import run
 
     return run(path or found.text)
 

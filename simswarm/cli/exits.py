@@ -28,11 +28,11 @@ from simswarm.cli.state import (
     warn,
 )
 from simswarm.extras import needed_by
+from simswarm.files.userfiles import NotSavedWarning, protecting_inputs
 from simswarm.swarm.base.errors import PrivateFileWarning, describe_os_error
-from simswarm.userfiles import NotSavedWarning, protecting_inputs
 
 if TYPE_CHECKING:
-    from simswarm.problems import Problem
+    from simswarm.files.problems import Problem
 
 OK, FAILED, USAGE, UNDECIDED, BUG, NOT_DETERMINISTIC, LIVE, INTERRUPTED = 0, 1, 2, 3, 4, 5, 6, 130
 VERDICTS = {"pass": OK, "fail": FAILED, "undecided": UNDECIDED}

@@ -12,7 +12,7 @@ from simswarm.cli.bundles import BUNDLE, open_bundle
 from simswarm.cli.exits import NOT_DETERMINISTIC, OK, InvalidUsage, guarded
 from simswarm.cli.run import duration_option
 from simswarm.cli.state import put, put_detail, put_json, say, state
-from simswarm.userfiles import make_subfolder, refuse_inputs, write_file
+from simswarm.files.userfiles import make_subfolder, refuse_inputs, write_file
 
 FORMATS = ("tla",)
 SPECIFICATION = ("SwarmRaft.tla", "RaftTrace.tla", "RaftTrace.cfg")

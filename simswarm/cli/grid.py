@@ -74,8 +74,8 @@ def _split_values(text: str) -> list[str]:
 
 def _check_cells(grid: dict[str, list[str]], scenario: Scenario) -> None:
     """Load every combination, so that an error points at `--grid` and the wrong value."""
-    from simswarm.experiments.sweep.job import cells
-    from simswarm.experiments.sweep.sweep import check_run_count
+    from simswarm.analysis.sweep.job import cells
+    from simswarm.analysis.sweep.sweep import check_run_count
     from simswarm.scenario.loading.load import load_changed
     from simswarm.scenario.loading.write import lock
     from simswarm.scenario.text.settings import BadPath, FlagValue, parse_setting

@@ -32,12 +32,12 @@ from simswarm.cli.show import warn_of_files
 from simswarm.cli.state import put_detail, put_json, put_text, say, state, warn
 from simswarm.cli.sweep import EXECUTOR, JOBS, SCHEDULER
 from simswarm.cli.variables import ENV, ENV_FILE
-from simswarm.userfiles import check_outputs, make_subfolder
+from simswarm.files.userfiles import check_outputs, make_subfolder
 
 if TYPE_CHECKING:
-    from simswarm.experiments.hunt.search import Search, Totals
-    from simswarm.experiments.hunt.swarm.target import Swarm
-    from simswarm.experiments.hunt.target import Counterexample, Target
+    from simswarm.hunt.search import Search, Totals
+    from simswarm.hunt.swarm.target import Swarm
+    from simswarm.hunt.target import Counterexample, Target
     from simswarm.scenario.model import Scenario
 
 WHOLE_SWARM = "control-plane"
@@ -143,8 +143,8 @@ def hunt(
         target = replace(swarm, shrink_seconds=duration_option(shrink_for, "--shrink-for") / 1e9)
     limit = _budget(budget)
     first, last = _range(seeds, endless=limit is not None)
-    from simswarm.experiments.hunt.search import Search, journal_folder
-    from simswarm.experiments.journal import default_journal_folder, locked_folder
+    from simswarm.hunt.search import Search, journal_folder
+    from simswarm.runner.journal import default_journal_folder, locked_folder
 
     root = out or HUNTS
     folder = journal_folder(target, first, last, root)
@@ -164,9 +164,9 @@ def hunt(
 
 
 def _managers(profile: str, mutant: str) -> Target:
-    from simswarm.experiments.hunt.mutants import MUTANTS, SWARM_MUTANTS
-    from simswarm.experiments.hunt.raft.draw import PROFILES
-    from simswarm.experiments.hunt.target import Managers
+    from simswarm.hunt.mutants import MUTANTS, SWARM_MUTANTS
+    from simswarm.hunt.raft.draw import PROFILES
+    from simswarm.hunt.target import Managers
 
     _require_known("--profile", profile, PROFILES)
     if mutant:
@@ -177,7 +177,7 @@ def _managers(profile: str, mutant: str) -> Target:
 
 
 def _needs_whole_swarm(mutant: str) -> bool:
-    from simswarm.experiments.hunt.mutants import SWARM_MUTANTS
+    from simswarm.hunt.mutants import SWARM_MUTANTS
 
     return mutant.upper() in SWARM_MUTANTS
 
@@ -192,7 +192,7 @@ def _swarm(
     out: Path | None,
 ) -> tuple[Swarm, bool]:
     """Return a file's target, and whether its swarm can recover from the file's own events."""
-    from simswarm.experiments.hunt.swarm.target import PROFILES, Swarm
+    from simswarm.hunt.swarm.target import PROFILES, Swarm
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.loading.write import lock
     from simswarm.scenario.shipped import find_scenario
@@ -213,8 +213,8 @@ def _swarm(
 def _run_without_faults(scenario: Scenario, file: str) -> bool:
     """Return True if a scenario's swarm can recover. Refuse one that misses an expectation by
     itself; any other failure is a bug of the swarm, which the hunt will find and shrink."""
-    from simswarm.experiments.hunt.raft.run import NOT_RECOVERABLE
-    from simswarm.experiments.hunt.swarm.failures import run_scenario
+    from simswarm.hunt.raft.run import NOT_RECOVERABLE
+    from simswarm.hunt.swarm.failures import run_scenario
 
     say(f"running {file} without faults first …")
     outcome = run_scenario(scenario.model_copy(update={"x_outcome": "checked"}))
@@ -232,7 +232,7 @@ def _run_without_faults(scenario: Scenario, file: str) -> bool:
 
 
 def _require_known(flag: str, word: str, known: Any, where: str = "") -> None:
-    from simswarm.problems import did_you_mean
+    from simswarm.files.problems import did_you_mean
 
     if word not in known:
         hint = did_you_mean(word, known) or where or f"there are {', '.join(known)}"
@@ -277,7 +277,7 @@ def read_seed_range(seeds: str, *, start: int) -> range:
 
 
 def _list_mutants() -> None:
-    from simswarm.experiments.hunt.mutants import MUTANTS, SWARM_MUTANTS
+    from simswarm.hunt.mutants import MUTANTS, SWARM_MUTANTS
 
     every = (*MUTANTS.values(), *SWARM_MUTANTS.values())
     if state.format != "text":
@@ -300,8 +300,8 @@ def _list_mutants() -> None:
 def _search(
     search: Search, executor: str, scheduler: str | None, workers: int | None, out: Path
 ) -> None:
-    from simswarm.experiments.executor import open_workers
-    from simswarm.experiments.hunt.target import NotReproducible
+    from simswarm.hunt.target import NotReproducible
+    from simswarm.runner.executor import open_workers
 
     _announce(search)
     found: list[tuple[Counterexample, Path | None]] = []
@@ -345,8 +345,8 @@ def _announce(search: Search) -> None:
 def _shrink(target: Target, seed: int, out: Path) -> tuple[Counterexample, Path | None]:
     """Shrink a seed's failing scenario, and save the smallest file at every step."""
     from simswarm.cli.counterexamples import save_counterexample, saving
-    from simswarm.experiments.hunt.target import Managers
-    from simswarm.experiments.journal import short_id
+    from simswarm.hunt.target import Managers
+    from simswarm.runner.journal import short_id
 
     # Different scenarios may have the same name, as a scenario and its counterexample do.
     suffix = "" if isinstance(target, Managers) else f"-{short_id(target.about)}"
@@ -409,7 +409,7 @@ def _verdict(search: Search) -> str:
 
 
 def _print_no_violation(search: Search) -> None:
-    from simswarm.experiments.hunt.swarm.failures import QUIRK, UNMET
+    from simswarm.hunt.swarm.failures import QUIRK, UNMET
 
     totals = search.totals
     put_text(f"{_verdict(search)}: {_done(totals)} in {totals.cpu_seconds:.1f} CPU-seconds")

@@ -14,11 +14,11 @@ import typer
 from simswarm.cli.exits import LIVE, InvalidUsage, guarded, put_failure
 from simswarm.cli.state import put, put_detail, put_json, split_message, state, warn
 from simswarm.cli.variables import ENV, ENV_FILE, variable_settings
+from simswarm.files.userfiles import make_subfolder, protecting_inputs, refuse_inputs, write_file
 from simswarm.swarm.base.errors import Unavailable
-from simswarm.userfiles import make_subfolder, protecting_inputs, refuse_inputs, write_file
 
 if TYPE_CHECKING:
-    from simswarm.runner.serve.from_swarm.snapshot import Snapshot
+    from simswarm.live.from_swarm.snapshot import Snapshot
 
 SCENARIO = "scenario.yaml"
 _SUFFIXES = (".yml", ".yaml")
@@ -123,7 +123,7 @@ def _copy_of_swarm(
     context: str | None, *, with_env: bool, with_configs: bool
 ) -> tuple[dict[str, bytes], list[str]]:
     """Return the files that describe a running swarm, and notes on them."""
-    from simswarm.runner.serve.from_swarm.swarm_copy import SwarmCopy
+    from simswarm.live.from_swarm.swarm_copy import SwarmCopy
 
     snapshot = read_running_swarm(context)
     copy = SwarmCopy(snapshot, with_env=with_env, with_configs=with_configs)
@@ -146,7 +146,7 @@ def _copy_of_swarm(
 
 def read_running_swarm(context: str | None) -> Snapshot:
     """Read the swarm of a Docker context, or end the command with the reason why that fails."""
-    from simswarm.runner.serve.from_swarm.snapshot import read_swarm
+    from simswarm.live.from_swarm.snapshot import read_swarm
 
     try:
         return read_swarm(context)

@@ -18,8 +18,7 @@ from simswarm.cli.hunt import read_seed_range
 from simswarm.cli.outputs import identify_file
 from simswarm.cli.progress import activity
 from simswarm.cli.state import put, put_result, say, state, warn
-from simswarm.interpreter import python_command
-from simswarm.userfiles import (
+from simswarm.files.userfiles import (
     LONGEST_LINE,
     ByProduct,
     check_outputs,
@@ -33,11 +32,12 @@ from simswarm.userfiles import (
     remove_file,
     write_file,
 )
+from simswarm.interpreter import python_command
 
 if TYPE_CHECKING:
-    from simswarm.experiments.lab.finding import Finding
-    from simswarm.experiments.lab.grading.grader import Grade
-    from simswarm.experiments.lab.report import Report
+    from simswarm.lab.finding import Finding
+    from simswarm.lab.grading.grader import Grade
+    from simswarm.lab.report import Report
 
 FINDINGS = Path(".simswarm/lab")
 app = typer.Typer(
@@ -124,9 +124,9 @@ def _allow_imports_beside(file: Path) -> Iterator[None]:
     """Put a file's directory on the import path, after the lab has loaded its own dependencies."""
     from simswarm.extras import MissingExtra
 
-    importlib.import_module("simswarm.experiments.lab.search")
+    importlib.import_module("simswarm.lab.search")
     with suppress(MissingExtra, ImportError):  # Only `lab.Process` needs greenlet and POSIX.
-        importlib.import_module("simswarm.experiments.lab.process.program")
+        importlib.import_module("simswarm.lab.process.program")
     original, sys.path = sys.path, [str(file.parent.absolute()), *sys.path]
     try:
         yield
@@ -135,9 +135,9 @@ def _allow_imports_beside(file: Path) -> Iterator[None]:
 
 
 def _load_class(file: Path, name: str) -> Any:
-    from simswarm.experiments.lab.tracebacks import describe_exception
     from simswarm.extras import MissingExtra
-    from simswarm.problems import did_you_mean
+    from simswarm.files.problems import did_you_mean
+    from simswarm.lab.tracebacks import describe_exception
 
     if not file.is_file() or file.suffix != ".py":
         raise InvalidUsage(f"{file} is no Python file; write FILE.py:CLASS")
@@ -190,7 +190,7 @@ def _report_hunt(report: Report, tests: Sequence[str], out: Path, file: Path, na
 
 def _choose_stem(out: Path, stem: str, header: str) -> str:
     """Return the name for a finding's files; with a suffix if another program's test has it."""
-    from simswarm.experiments.journal import short_id
+    from simswarm.runner.journal import short_id
 
     with suppress(OSError), protecting_inputs(), open_file(out / f"test_{stem}.py") as test:
         if test.read(len(header.encode())) != header.encode():
@@ -222,9 +222,9 @@ def grade(
     """Grade one hand-in in isolation. Exit code 0: full points, 1: fewer, 2: no grade."""
     from tempfile import TemporaryDirectory
 
-    from simswarm.experiments.lab.grading.grader import grade_stage
-    from simswarm.experiments.lab.grading.sandbox import HandIn, Sandbox
-    from simswarm.experiments.lab.grading.stages import Stage, read_stages
+    from simswarm.lab.grading.grader import grade_stage
+    from simswarm.lab.grading.sandbox import HandIn, Sandbox
+    from simswarm.lab.grading.stages import Stage, read_stages
 
     if os.name != "posix":
         raise InvalidUsage("grading needs Linux, or macOS with --trust; on Windows use WSL")

@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from simswarm.cli.exits import InvalidUsage
-from simswarm.userfiles import read_file, write_file
+from simswarm.files.userfiles import read_file, write_file
 
 LAST_SWEEP = Path(".simswarm/last-sweep")
 LAST_RUN = Path(".simswarm/last-run")

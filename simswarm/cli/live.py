@@ -10,7 +10,7 @@
 Every way out of `up` and `run` — an error, Ctrl-C, SIGTERM — takes down what they started; after
 a kill, `down` does, from the state folder.
 
-Not here: what these do (`worlds/live/`, `runner/live/`).
+Not here: what these do (`worlds/live/`, `live/`).
 """
 
 from __future__ import annotations
@@ -40,12 +40,12 @@ from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.extras import MissingExtra, needed_by
 
 if TYPE_CHECKING:
-    from simswarm.problems import Problem
-    from simswarm.runner.live.options import LiveOptions
-    from simswarm.runner.live.runner import AnyLiveWorld
+    from simswarm.files.problems import Problem
+    from simswarm.live.options import LiveOptions
+    from simswarm.live.runner import AnyLiveWorld
+    from simswarm.live.supervisor.state import StateFolder
     from simswarm.runner.results.run import Run
     from simswarm.scenario.model import Scenario
-    from simswarm.worlds.live.supervisor.state import StateFolder
 
 P = ParamSpec("P")
 EngineName = Literal["docker", "none"]
@@ -139,7 +139,7 @@ def check(
 
 
 def _print_check(file: str, backend: dict[str, Any], problems: list[Problem], refused: int) -> None:
-    from simswarm.runner.live.support import CAN_DO
+    from simswarm.live.support import CAN_DO
 
     put(f"backend   {backend['text']}")
     for lack in backend["lacks"]:
@@ -159,7 +159,7 @@ def _print_check(file: str, backend: dict[str, Any], problems: list[Problem], re
 
 def _backend(scenario: Scenario, options: LiveOptions) -> dict[str, Any]:
     """Check the machines that would run a scenario, and describe them."""
-    from simswarm.runner.live.session import plan_hosts
+    from simswarm.live.session import plan_hosts
     from simswarm.swarm.base.errors import Unavailable
 
     found: dict[str, Any] = {"engine": options.engine, "reachable": True, "usable": True}
@@ -168,7 +168,7 @@ def _backend(scenario: Scenario, options: LiveOptions) -> dict[str, Any]:
         return found | {"text": "none: containers in memory"}
     try:
         with needed_by("simswarm live"):
-            from simswarm.worlds.live.hosts.start import survey
+            from simswarm.live.hosts.start import survey
 
         surveys = list(survey(plan_hosts(scenario, options)))
     except (Unavailable, MissingExtra) as error:
@@ -190,8 +190,8 @@ def _image_lookup(options: LiveOptions) -> Callable[[str], bool] | None:
         return None
     try:
         with needed_by("simswarm live"):
-            from simswarm.worlds.live.hosts.choice import find_machines
-            from simswarm.worlds.live.hosts.task_images import is_available
+            from simswarm.live.hosts.choice import find_machines
+            from simswarm.live.hosts.task_images import is_available
         machines = find_machines(options.on)
     except (Unavailable, MissingExtra):
         return None
@@ -206,7 +206,7 @@ def live_options(
     Raises:
         InvalidUsage: they contradict each other.
     """
-    from simswarm.runner.live.options import LiveOptions
+    from simswarm.live.options import LiveOptions
 
     contexts = tuple(name.strip() for name in on.split(",") if name.strip())
     if engine == "none" and (contexts or swarm == "docker"):
@@ -232,7 +232,7 @@ def load_and_check(
     Raises:
         ScenarioErrors: the file is wrong, or can't be run at all yet.
     """
-    from simswarm.runner.live.support import check_live
+    from simswarm.live.support import check_live
     from simswarm.runner.runner import require_swarm
     from simswarm.scenario.loading.load import read, require_valid
     from simswarm.scenario.shipped import find_scenario
@@ -258,9 +258,9 @@ def up(
     tick: Annotated[str, typer.Option(help="Raft's tick, such as 200ms.")] = "1s",
 ) -> None:
     """Start a host for each node, and form a swarm of them."""
-    from simswarm.runner.live.keeper import start_keeper
-    from simswarm.runner.live.runner import form_swarm
-    from simswarm.runner.live.session import start_swarm, taken_down_on_error
+    from simswarm.live.keeper import start_keeper
+    from simswarm.live.runner import form_swarm
+    from simswarm.live.session import start_swarm, taken_down_on_error
     from simswarm.scenario.model import Scenario
     from simswarm.scenario.model.cluster import Cluster, RaftTuning
     from simswarm.swarm.base.time import MILLISECOND
@@ -303,7 +303,7 @@ def _print_nodes(world: AnyLiveWorld, took: float, options: str) -> None:
 
 
 def _place_of(world: AnyLiveWorld, name: str) -> dict[str, object]:
-    from simswarm.worlds.live.supervisor.node import LiveNode
+    from simswarm.live.supervisor.node import LiveNode
 
     if world.fleet is not None:
         host = world.fleet.hosts[name]
@@ -326,8 +326,8 @@ def env(
     """Point the docker client at a live swarm: eval "$(simswarm live env)"."""
     try:
         with needed_by("simswarm live env"):  # here, and not later in the server's log
-            import_module("simswarm.runner.live.api.server")
-        from simswarm.runner.live.api.sockets import serve_api
+            import_module("simswarm.live.api.server")
+        from simswarm.live.api.sockets import serve_api
 
         host = f"unix://{serve_api(_folder(name, dir), node, allow_privileges=allow_privileges)}"
     except BaseException:
@@ -351,7 +351,7 @@ def down(
     all: Annotated[bool, typer.Option("--all", help="Every live swarm of the folder.")] = False,
 ) -> None:
     """Stop everything of a live swarm and leave nothing behind."""
-    from simswarm.worlds.live.supervisor.state import DEFAULT_ROOT, StateFolder
+    from simswarm.live.supervisor.state import DEFAULT_ROOT, StateFolder
 
     names = StateFolder.all(dir or DEFAULT_ROOT) if all else [name]
     failed = [each for each in names if not _take_down(_folder(each, dir), keep=keep)]
@@ -363,9 +363,9 @@ def down(
 
 def _take_down(folder: StateFolder, *, keep: bool) -> bool:
     """Take one swarm down and print the outcome; False if something may be left."""
+    from simswarm.live.supervisor.takedown import take_down
     from simswarm.swarm.base.errors import FailedPrecondition, NotFound
     from simswarm.swarm.base.words import plural
-    from simswarm.worlds.live.supervisor.takedown import take_down
 
     try:
         ended = take_down(folder, keep=keep)
@@ -391,8 +391,8 @@ def watch(
     ] = None,
 ) -> None:
     """Print a live swarm's trace as it grows. Touches nothing."""
-    from simswarm.runner.live.docker_swarm.world import DockerWorld
-    from simswarm.worlds.live.supervisor.world import LiveWorld
+    from simswarm.live.docker_swarm.world import DockerWorld
+    from simswarm.live.supervisor.world import LiveWorld
 
     folder = _folder(name, dir)
     world = DockerWorld(folder) if folder.load().kind == "docker" else LiveWorld(folder)
@@ -453,8 +453,8 @@ def run(
     """
     from simswarm.cli import show
     from simswarm.cli.progress import simulated_time
-    from simswarm.runner.live.runner import InterruptedRun
-    from simswarm.runner.live.session import play_live
+    from simswarm.live.runner import InterruptedRun
+    from simswarm.live.session import play_live
 
     settings = overrides(set, env, env_file)
     options = live_options(swarm, engine, on, allow_privileges=allow_privileges)._replace(keep=keep)
@@ -536,8 +536,8 @@ def _report_run(
 
 
 def _folder(name: str, dir: Path | None) -> StateFolder:
+    from simswarm.live.supervisor.state import DEFAULT_ROOT, StateFolder
     from simswarm.swarm.base.errors import InvalidSpec
-    from simswarm.worlds.live.supervisor.state import DEFAULT_ROOT, StateFolder
 
     try:
         return StateFolder(name, dir or DEFAULT_ROOT)

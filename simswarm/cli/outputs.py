@@ -9,7 +9,7 @@ from tempfile import mkdtemp
 from typing import TYPE_CHECKING, Any
 
 from simswarm.cli.state import warn
-from simswarm.userfiles import ByProduct, real_path
+from simswarm.files.userfiles import ByProduct, real_path
 
 if TYPE_CHECKING:
     from simswarm.runner.results.run import Run

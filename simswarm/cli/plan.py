@@ -14,7 +14,7 @@ from simswarm.cli.state import put, put_result, put_text
 from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variable_settings, variables
 
 if TYPE_CHECKING:
-    from simswarm.experiments.plan.stack_plan import ServicePlan, StackPlan
+    from simswarm.analysis.plan.stack_plan import ServicePlan, StackPlan
 
 MAX_TASKS_SHOWN = 12
 """The maximum number of tasks that are named in order."""
@@ -54,7 +54,7 @@ def plan(
     OLD and NEW may each be several files, which are merged: base.yml,production.yml.
     External networks, secrets and configs are taken to be there.
     """
-    from simswarm.experiments.plan.stack_plan import plan_change
+    from simswarm.analysis.plan.stack_plan import plan_change
     from simswarm.scenario.loading.load import load_for_plan
     from simswarm.scenario.shipped import find_scenario
 

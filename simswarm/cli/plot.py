@@ -13,12 +13,12 @@ import typer
 from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.latest import find_latest
 from simswarm.cli.state import put, put_result, say
+from simswarm.files.userfiles import note_inputs
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.words import plural
-from simswarm.userfiles import note_inputs
 
 if TYPE_CHECKING:
-    from simswarm.experiments.sweep.table import Table
+    from simswarm.analysis.sweep.table import Table
     from simswarm.report.figure import Drawing
     from simswarm.runner.results.bundle import Bundle
     from simswarm.scenario.model import Scenario
@@ -124,7 +124,7 @@ def _of_sweep(folder: Path, kind: str, metric: str | None, by: str | None) -> tu
 
 
 def _read_table(folder: Path) -> Table:
-    from simswarm.experiments.sweep.table import Table
+    from simswarm.analysis.sweep.table import Table
     from simswarm.report.figure import read_csv
 
     path = folder / "runs.csv"
@@ -138,7 +138,7 @@ def _read_table(folder: Path) -> Table:
 
 
 def _read_scenario(folder: Path) -> Scenario | None:
-    from simswarm.problems import ScenarioErrors
+    from simswarm.files.problems import ScenarioErrors
     from simswarm.scenario.loading.load import load_locked
     from simswarm.scenario.text.files import read_text
 
@@ -184,7 +184,7 @@ def _of_run(bundle: Path, kind: str, at: str | None) -> Drawing:
 
 def _with_gossip(bundle: Bundle, end: float) -> list[dict[str, Any]]:
     """Repeat a run with gossip, which changes nothing in the control plane; return its records."""
-    from simswarm.experiments.api import run
+    from simswarm.api import run
     from simswarm.scenario.loading.load import load_locked
 
     scenario = load_locked(bundle.lock)

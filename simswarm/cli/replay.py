@@ -101,7 +101,7 @@ def _compare(opened: Bundle, done: Run) -> int:
 
 
 def _show_state(scenario: Any, to: int) -> None:
-    from simswarm.experiments.hunt.planting import bug_of
+    from simswarm.hunt.planting import bug_of
     from simswarm.report.story import Story
     from simswarm.runner.results.result import state_json
     from simswarm.runner.runner import ScenarioRunner

@@ -22,10 +22,10 @@ from simswarm.cli.variables import (
     variable_settings,
     without_secrets,
 )
-from simswarm.userfiles import ByProduct, check_outputs, check_writable, make_folder
+from simswarm.files.userfiles import ByProduct, check_outputs, check_writable, make_folder
 
 if TYPE_CHECKING:
-    from simswarm.experiments.hunt.determinism import Difference
+    from simswarm.hunt.determinism import Difference
     from simswarm.runner.results.run import Run
     from simswarm.runner.runner import Progress, ScenarioRunner
     from simswarm.scenario.model import Scenario
@@ -102,7 +102,7 @@ def exit_code(done: Run) -> int:
 
 def _compare_again(done: Run) -> Difference | None:
     """Run again in a second process, and return the first step that differs."""
-    from simswarm.experiments.hunt.determinism import check_again
+    from simswarm.hunt.determinism import check_again
 
     try:
         with activity("running it again in a second process"):
@@ -217,9 +217,9 @@ def perform(
         Stopped: interrupted by Ctrl-C; it contains the run so far.
         RunCrashed: a bug in simswarm ended the run; it contains the run so far.
     """
+    from simswarm import api
     from simswarm.cli import show
-    from simswarm.experiments import api
-    from simswarm.experiments.hunt.planting import bug_of
+    from simswarm.hunt.planting import bug_of
     from simswarm.runner.bootstrap import FormationFailed
     from simswarm.runner.runner import ScenarioRunner
     from simswarm.swarm.base.errors import ScenarioError, Unsupported

@@ -16,8 +16,8 @@ from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
-    from simswarm.experiments.sweep.inputs import Input
-    from simswarm.experiments.sweep.sensitivity import Effect, Flip, Sensitivity, Switch
+    from simswarm.analysis.sweep.inputs import Input
+    from simswarm.analysis.sweep.sensitivity import Effect, Flip, Sensitivity, Switch
 
 MIN_TIME_CHANGE = 0.05
 """Seconds. Measured times that move less are not reported."""
@@ -35,8 +35,8 @@ def sensitivity(
     scheduler: SCHEDULER = None,
 ) -> None:
     """Rank a scenario's guesses and times by their effect on its verdicts; say where these flip."""
-    from simswarm.experiments.executor import open_workers
-    from simswarm.experiments.sweep.sensitivity import Sensitivity
+    from simswarm.analysis.sweep.sensitivity import Sensitivity
+    from simswarm.runner.executor import open_workers
     from simswarm.runner.runner import require_swarm
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.shipped import find_scenario
@@ -86,8 +86,8 @@ def _show(name: str, seeds: int, analysis: Sensitivity, effects: list[Effect]) -
 
 
 def _current_value(given: Input) -> str:
-    from simswarm.experiments.sweep.inputs import Choice
-    from simswarm.experiments.sweep.sensitivity import format_time
+    from simswarm.analysis.sweep.inputs import Choice
+    from simswarm.analysis.sweep.sensitivity import format_time
 
     if isinstance(given, Choice):
         return f"{'no limit' if given.now == 'null' else given.now} (a guess)"
@@ -119,7 +119,7 @@ def _describe(effect: Effect) -> str:
 
 
 def _describe_flip(flip: Flip | Switch) -> str:
-    from simswarm.experiments.sweep.sensitivity import Switch, format_time
+    from simswarm.analysis.sweep.sensitivity import Switch, format_time
 
     if isinstance(flip, Switch):
         verb = "would not hold" if flip.holds_now else "would hold"
@@ -132,7 +132,7 @@ def _describe_flip(flip: Flip | Switch) -> str:
 
 def _json(effect: Effect) -> dict[str, Any]:
     """Return an effect as JSON: times in seconds, other values as `--set` takes them."""
-    from simswarm.experiments.sweep.inputs import Time
+    from simswarm.analysis.sweep.inputs import Time
 
     given = effect.input
     return {

@@ -16,11 +16,11 @@ from simswarm.cli.run import SET, settings
 from simswarm.cli.show import warn_of_files
 from simswarm.cli.state import put, put_json, say, state
 from simswarm.cli.variables import ENV, ENV_FILE, variable_settings
+from simswarm.files.userfiles import check_outputs, check_writable, note_inputs, write_file
 from simswarm.swarm.base.words import plural
-from simswarm.userfiles import check_outputs, check_writable, note_inputs, write_file
 
 if TYPE_CHECKING:
-    from simswarm.runner.serve.server import Addresses
+    from simswarm.serve.server import Addresses
 
 DEFAULT_FOLDER = Path(".simswarm/serve")
 
@@ -50,8 +50,8 @@ def serve(
     """Serve the Docker Engine API of a simulated swarm, for docker and other clients."""
     if sys.platform == "win32":
         raise InvalidUsage("simswarm serve needs Unix sockets: use WSL")
-    from simswarm.runner.serve.server import Addresses, Server, Tls, raise_open_files_limit
-    from simswarm.runner.serve.session import Session, load_served
+    from simswarm.serve.server import Addresses, Server, Tls, raise_open_files_limit
+    from simswarm.serve.session import Session, load_served
 
     tls = Tls(tls_cert, tls_key, tls_ca) if tcp and tls_cert and tls_key and tls_ca else None
     if tls is None and (tls_cert or tls_key or tls_ca):
@@ -85,7 +85,7 @@ def serve(
 
 
 def _speed(text: str) -> float:
-    from simswarm.runner.serve.session import parse_speed
+    from simswarm.serve.session import parse_speed
 
     try:
         return parse_speed(text)
@@ -126,7 +126,7 @@ def _announce(addresses: Addresses, port: int) -> None:
 
 
 def _save(path: Path, recording: str) -> None:
-    from simswarm.yamltext import is_too_large
+    from simswarm.files.yamltext import is_too_large
 
     write_file(path, recording, private=True)
     if is_too_large(recording):

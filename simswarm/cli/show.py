@@ -221,7 +221,7 @@ def json_result(run: Run) -> None:
 
 def _outcomes(run: Run) -> Iterator[Outcome]:
     """Yield the outcome of expectations, unmet premises and broken invariants, else of the run."""
-    from simswarm.problems import Place
+    from simswarm.files.problems import Place
     from simswarm.report.pipeline import Outcome
 
     for one in run.expectations:

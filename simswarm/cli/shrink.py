@@ -13,11 +13,11 @@ import typer
 from simswarm.cli.bundles import open_bundle
 from simswarm.cli.exits import OK, InvalidUsage, guarded
 from simswarm.cli.state import put, put_json, say, state
+from simswarm.files.userfiles import check_writable, refuse_inputs
 from simswarm.swarm.base.words import plural
-from simswarm.userfiles import check_writable, refuse_inputs
 
 if TYPE_CHECKING:
-    from simswarm.experiments.hunt.target import Counterexample, OnText
+    from simswarm.hunt.target import Counterexample, OnText
     from simswarm.runner.results.bundle import Bundle
     from simswarm.scenario.model import Scenario
 
@@ -36,7 +36,7 @@ def shrink(
     """
     from simswarm.cli.counterexamples import header_comment, save_counterexample, saving, to_json
     from simswarm.cli.show import run_command
-    from simswarm.experiments.journal import short_id
+    from simswarm.runner.journal import short_id
     from simswarm.scenario.loading.load import load_locked
 
     opened = open_bundle(bundle)
@@ -78,8 +78,8 @@ def shrink(
 
 
 def _of_hunt(opened: Bundle, scenario: Scenario, on_text: OnText) -> Counterexample:
-    from simswarm.experiments.hunt.planfile import finding_of
-    from simswarm.experiments.hunt.target import smallest_of
+    from simswarm.hunt.planfile import finding_of
+    from simswarm.hunt.target import smallest_of
 
     if _failed(opened):
         on_text(opened.lock, 0)
@@ -90,8 +90,8 @@ def _of_hunt(opened: Bundle, scenario: Scenario, on_text: OnText) -> Counterexam
 
 
 def _of_swarm(opened: Bundle, scenario: Scenario, on_text: OnText) -> Counterexample:
-    from simswarm.experiments.hunt.swarm.failures import run_scenario
-    from simswarm.experiments.hunt.swarm.target import smallest
+    from simswarm.hunt.swarm.failures import run_scenario
+    from simswarm.hunt.swarm.target import smallest
     from simswarm.scenario.loading.write import written
 
     if _failed(opened):

@@ -21,9 +21,9 @@ from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
-    from simswarm.experiments.journal import Row
-    from simswarm.experiments.sweep.job import Cell
-    from simswarm.experiments.sweep.sweep import CellSummary, Sweep
+    from simswarm.analysis.sweep.job import Cell
+    from simswarm.analysis.sweep.sweep import CellSummary, Sweep
+    from simswarm.runner.journal import Row
 
 SWEEPS = Path(".simswarm/sweeps")
 SEEDS_SHOWN = 20
@@ -54,9 +54,9 @@ def sweep(
     scheduler: SCHEDULER = None,
 ) -> None:
     """Run a scenario many times: seeds × grid. An interrupted sweep is resumed."""
-    from simswarm.experiments.executor import open_workers
-    from simswarm.experiments.journal import default_journal_folder, locked_folder, short_id
-    from simswarm.experiments.sweep.sweep import Sweep, plan
+    from simswarm.analysis.sweep.sweep import Sweep, plan
+    from simswarm.runner.executor import open_workers
+    from simswarm.runner.journal import default_journal_folder, locked_folder, short_id
     from simswarm.runner.runner import require_swarm
     from simswarm.scenario.loading.load import load_scenario
     from simswarm.scenario.shipped import find_scenario
@@ -217,7 +217,7 @@ def _show_cell(summary: CellSummary) -> None:
 
 
 def _json(running: Sweep, summaries: list[CellSummary], paths: list[Path]) -> dict[str, Any]:
-    from simswarm.experiments.sweep.sweep import summary_rows
+    from simswarm.analysis.sweep.sweep import summary_rows
 
     return {
         "scenario": running.plan.scenario.name,

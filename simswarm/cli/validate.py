@@ -5,7 +5,7 @@
 Nothing is simulated during a real run, which would slow it down. Each real run has a state folder
 of its own beside those of `live`, so `live down --all` finds what a killed command has left.
 
-Not here: judging (`experiments/validate/`).
+Not here: judging (`live/validate/`).
 """
 
 from __future__ import annotations
@@ -31,14 +31,14 @@ from simswarm.cli.state import put, put_detail, put_result, put_text, say, split
 from simswarm.cli.sweep import JOBS, read_seeds
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.extras import needed_by
+from simswarm.files.userfiles import ByProduct, check_outputs, make_folder
 from simswarm.swarm.base.errors import ScenarioError, SimswarmError, Unavailable
 from simswarm.swarm.base.words import plural
-from simswarm.userfiles import ByProduct, check_outputs, make_folder
 
 if TYPE_CHECKING:
-    from simswarm.experiments.validate.runs import RealColumn, RealRun, Sample
-    from simswarm.experiments.validate.validation import Validation
-    from simswarm.runner.live.options import LiveOptions
+    from simswarm.live.options import LiveOptions
+    from simswarm.live.validate.runs import RealColumn, RealRun, Sample
+    from simswarm.live.validate.validation import Validation
     from simswarm.runner.results.run import Run
     from simswarm.scenario.model import Scenario
 
@@ -67,7 +67,7 @@ class _Findings:
         return self.folder / f"{self.scenario.name}-{self.mark}-{suffix}.swrun"
 
     def judged(self) -> Validation:
-        from simswarm.experiments.validate.validation import judge, simulated_scenario
+        from simswarm.live.validate.validation import judge, simulated_scenario
 
         scenario = simulated_scenario(self.scenario, self.runs)
         return judge(scenario, self.samples, self.runs, self.failures)
@@ -142,8 +142,8 @@ def _read_columns(text: str) -> list[str]:
 
 def _saved_runs(names: Sequence[str], wanted: Sequence[str], scenario: Scenario) -> list[RealRun]:
     """Read the bundles of the wanted columns, and compare their scenarios with the given one."""
-    from simswarm.experiments.compare.scenarios import compare_scenarios
-    from simswarm.experiments.validate.runs import read_real_run
+    from simswarm.live.compare.scenarios import compare_scenarios
+    from simswarm.live.validate.runs import read_real_run
     from simswarm.runner.results.changes import list_changes
 
     found = []
@@ -181,12 +181,12 @@ def _check_columns(
     Raises:
         Unavailable: there is no engine, or all real columns are refused.
     """
-    from simswarm.experiments.validate.runs import REAL_COLUMNS
+    from simswarm.live.validate.runs import REAL_COLUMNS
 
     if any(column in wanted for column in REAL_COLUMNS):
         # Report a missing extra once, and before anything is simulated.
         with needed_by("simswarm validate"):
-            import_module("simswarm.worlds.live.hosts.start")
+            import_module("simswarm.live.hosts.start")
     accepted: dict[RealColumn, tuple[Scenario, LiveOptions]] = {}
     texts: dict[str, None] = {}
     for column in (one for one in REAL_COLUMNS if one in wanted):
@@ -248,9 +248,9 @@ def _play_all(
 
 
 def _play(found: _Findings, scenario: Scenario, options: LiveOptions, name: str) -> None:
-    from simswarm.runner.live.runner import InterruptedRun
-    from simswarm.runner.live.session import play_live
-    from simswarm.worlds.live.supervisor.state import StateFolder
+    from simswarm.live.runner import InterruptedRun
+    from simswarm.live.session import play_live
+    from simswarm.live.supervisor.state import StateFolder
 
     folder = StateFolder(f"validate-{found.mark}-{name}")
     try:
@@ -263,7 +263,7 @@ def _play(found: _Findings, scenario: Scenario, options: LiveOptions, name: str)
 
 
 def _keep(found: _Findings, done: Run, options: LiveOptions, name: str) -> None:
-    from simswarm.experiments.validate.runs import read_real_run
+    from simswarm.live.validate.runs import read_real_run
     from simswarm.runner.results.bundle import Bundle
 
     load = None if options.on else round(os.getloadavg()[0] / (os.cpu_count() or 1), 1)
@@ -281,9 +281,9 @@ def _say_indented(text: str) -> None:
 
 def _simulate(found: _Findings, seeds: Sequence[int] | None, workers: int | None) -> Validation:
     """Simulate the scenario as it really ran, and judge the real runs."""
-    from simswarm.experiments.executor import process_pool
-    from simswarm.experiments.validate.runs import simulate
-    from simswarm.experiments.validate.validation import FIRST_SEEDS, MORE_SEEDS, simulated_scenario
+    from simswarm.live.validate.runs import simulate
+    from simswarm.live.validate.validation import FIRST_SEEDS, MORE_SEEDS, simulated_scenario
+    from simswarm.runner.executor import process_pool
     from simswarm.runner.runner import play
     from simswarm.scenario.loading.write import lock
 
@@ -312,7 +312,7 @@ def _simulate(found: _Findings, seeds: Sequence[int] | None, workers: int | None
 def _report(
     found: _Findings, validation: Validation, asked: Sequence[str], *, is_interrupted: bool
 ) -> None:
-    from simswarm.experiments.validate.showing import lines, verdict
+    from simswarm.live.validate.showing import lines, verdict
     from simswarm.runner.results.changes import list_changes
 
     def show() -> None:

@@ -15,7 +15,7 @@ from simswarm.cli.exits import InvalidUsage, guarded
 from simswarm.cli.outputs import save_run
 from simswarm.cli.run import SET, duration_option, perform, repeat_arguments, settings
 from simswarm.cli.state import put, put_result, say
-from simswarm.userfiles import check_outputs, is_input
+from simswarm.files.userfiles import check_outputs, is_input
 
 if TYPE_CHECKING:
     from simswarm.report.viewer import Recording

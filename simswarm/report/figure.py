@@ -14,7 +14,7 @@ from io import BytesIO, StringIO, TextIOWrapper
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from simswarm.userfiles import open_file, refuse_inputs, replacing, write_file
+from simswarm.files.userfiles import open_file, refuse_inputs, replacing, write_file
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes

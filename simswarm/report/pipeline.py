@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import Literal, NamedTuple
 from xml.etree import ElementTree
 
-from simswarm.problems import Place, Problem
+from simswarm.files.problems import Place, Problem
 from simswarm.swarm.base.printable import printable
 
 Status = Literal["passed", "failed", "warning", "undecided", "skipped"]

@@ -4,7 +4,7 @@
                                             │  timeline ──> event_executor ──> node_faults, client
                                             └─ state ─────> expectations ────> results
 
-`bootstrap` forms the swarm before t = 0. `cluster` steers it from Python, `serve` through the
-Engine API, and `live` runs a scenario on real processes. `state` is what events and expectations
-see, `faults` draws random ones, and `outcome` checks what a swarm has achieved.
+`bootstrap` forms the swarm before t = 0. `cluster` controls it from Python. `state` is what events
+and expectations see, `faults` draws random faults, and `outcome` checks what a swarm has achieved.
+`executor` distributes many runs over processes or a Dask cluster, and `journal` lets them resume.
 """

@@ -26,7 +26,7 @@ from pydantic import ValidationError
 
 from simswarm.check.invariant import Violation
 from simswarm.docker.client import Done, Followable, parse
-from simswarm.problems import did_you_mean, errors_at
+from simswarm.files.problems import did_you_mean, errors_at
 from simswarm.report.figure import Drawing
 from simswarm.report.viewer import Page, Recording, swarm_page
 from simswarm.report.viewer.tables import swarm_table

@@ -11,6 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from simswarm.files.yamltext import Document
 from simswarm.runner.faults import expand
 from simswarm.runner.runner import require_swarm
 from simswarm.scenario.loading.load import load_changed
@@ -21,7 +22,6 @@ from simswarm.scenario.model.event import TRIGGERS
 from simswarm.scenario.text.settings import FlagValue
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import Duration, format_duration
-from simswarm.yamltext import Document
 
 FORK_ID = "fork"
 

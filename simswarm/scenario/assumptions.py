@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from simswarm.docker.client.commands.service import CreateCommand, UpdateCommand
+from simswarm.files.yamltext import Document
 from simswarm.scenario.grammar.quantities import write_cpus
 from simswarm.scenario.guesses import Guess
 from simswarm.scenario.model import Scenario, actions
@@ -17,7 +18,6 @@ from simswarm.scenario.model.machines import DEFAULT_BOOT, DEFAULT_CPUS, DEFAULT
 from simswarm.scenario.text.settings import assign
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.specs import ServiceSpec
-from simswarm.yamltext import Document
 
 
 def cluster_guesses(scenario: Scenario) -> tuple[Guess, ...]:

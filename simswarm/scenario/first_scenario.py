@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from simswarm.docker.compose.client import NEWEST_CLIENT
-from simswarm.problems import ScenarioErrors
+from simswarm.files.problems import ScenarioErrors
 from simswarm.scenario import proxies
 from simswarm.scenario.assumptions import assumed_settings
 from simswarm.scenario.grammar.durations import write_distribution

@@ -166,3 +166,9 @@ def _updated(spec: ServiceSpec, update: actions.Update) -> ServiceSpec:
     )
     task = replace(spec.task, container=container)
     return replace(spec, task=task, labels=labels({**dict(spec.labels), **update.labels}))
+
+
+def deployed_later(scenario: Scenario) -> list[ServiceSpec]:
+    """Return the services that the events of a scenario deploy."""
+    deploys = [event.deploy for event in scenario.events if event.deploy is not None]
+    return [service for deploy in deploys for service in deploy.stack.services]

@@ -10,8 +10,8 @@ import zipfile
 import pytest
 
 import simswarm
-from simswarm import userfiles
 from simswarm.cli.app import run
+from simswarm.files import userfiles
 from simswarm.runner.results.bundle import Bundle
 
 SCENARIO = """\

@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 import simswarm
 from simswarm.cli.app import run
 from simswarm.cli.exits import BUG
-from simswarm.experiments.compare.recorded import read_recording
+from simswarm.live.compare.recorded import read_recording
 from simswarm.swarm.base.errors import ScenarioError
 
 SCENARIO = """\

@@ -17,7 +17,7 @@ import pytest
 
 from simswarm.cli.app import global_flags_first, run
 from simswarm.cli.state import state
-from simswarm.experiments.hunt import determinism
+from simswarm.hunt import determinism
 from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.results.run import Run
 from simswarm.runner.runner import ScenarioRunner

@@ -13,11 +13,11 @@ from xml.etree import ElementTree
 import pytest
 
 import simswarm
+from simswarm.analysis.audit import auditor
+from simswarm.analysis.audit.saving import save_generated
 from simswarm.cli.app import run
-from simswarm.experiments.audit import auditor
-from simswarm.experiments.audit.saving import save_generated
 from simswarm.scenario.shipped import shipped_folder
-from tests.runner.serve.served import served
+from tests.serve.served import served
 
 DB = """\
 version: "3.9"

@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from simswarm.cli.app import run
-from simswarm.experiments.hunt.mutants import MUTANTS, SWARM_MUTANTS
-from simswarm.experiments.hunt.search import Chunk, Search, run_chunk
-from simswarm.experiments.hunt.target import Managers
+from simswarm.hunt.mutants import MUTANTS, SWARM_MUTANTS
+from simswarm.hunt.search import Chunk, Search, run_chunk
+from simswarm.hunt.target import Managers
 from simswarm.runner.outcome.operations.cluster import NO_QUORUM, ManagersCatchUp
 
 
@@ -311,8 +311,8 @@ def test_a_wrong_word_is_answered_with_the_nearest(capsys):
 
 
 def test_help_names_every_profile(capsys):
-    from simswarm.experiments.hunt.raft.draw import PROFILES
-    from simswarm.experiments.hunt.swarm.target import PROFILES as SWARM_MUTANTS
+    from simswarm.hunt.raft.draw import PROFILES
+    from simswarm.hunt.swarm.target import PROFILES as SWARM_MUTANTS
 
     assert run(["hunt", "--help"]) == 0
     words = capsys.readouterr().out.replace("│", " ").replace(",", " ").replace(";", " ").split()

@@ -11,8 +11,8 @@ import pytest
 
 import simswarm
 from simswarm.cli.app import run
-from simswarm.experiments.hunt.shrinker import Shrinker
-from simswarm.experiments.hunt.target import Managers
+from simswarm.hunt.shrinker import Shrinker
+from simswarm.hunt.target import Managers
 from tools.benchmarks.detection import probe
 
 SCENARIO = """\

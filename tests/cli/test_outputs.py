@@ -15,12 +15,12 @@ import pytest
 import typer
 
 import simswarm
-from simswarm import userfiles
+from simswarm.analysis.audit.auditor import Auditor
+from simswarm.analysis.audit.saving import save_generated, save_scenarios
 from simswarm.cli.app import COMMANDS, run
-from simswarm.experiments.audit.auditor import Auditor
-from simswarm.experiments.audit.saving import save_generated, save_scenarios
-from simswarm.experiments.journal import Journal
-from simswarm.experiments.lab import hashseed
+from simswarm.files import userfiles
+from simswarm.lab import hashseed
+from simswarm.runner.journal import Journal
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.swarm.base.errors import FailedPrecondition
 

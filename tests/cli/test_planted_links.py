@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from simswarm import userfiles
 from simswarm.cli.app import run
+from simswarm.files import userfiles
 
 SCENARIO = "simswarm: 1\nname: tiny\ncluster: {managers: 1, workers: 0}\nuntil: 1s\n"
 SWEEP = ("sweep", "tiny.yaml", "--seeds", "1..1", "--jobs", "1", "--out", "out")

@@ -14,7 +14,7 @@ from simswarm.check.history.__main__ import main as check_history
 from simswarm.cli.app import run
 from simswarm.cli.show import run_command
 from simswarm.cli.state import put, put_text, say, state, warn
-from simswarm.problems import ScenarioErrors
+from simswarm.files.problems import ScenarioErrors
 from simswarm.runner.results.bundle import Bundle
 
 CONTROL = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")

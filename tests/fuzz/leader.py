@@ -21,7 +21,7 @@ from simswarm.swarm.model.specs import NodeRole, NodeSpec, Replicated, Replicate
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.control import CallFailed, GetInfo, Info, LocalRequest, Request, Result
 from simswarm.swarm.wire.logs import SubscribeLogs
-from tools.doors.bench import Bench, cluster
+from tools.components.bench import Bench, cluster
 
 MOST_TASKS = 50
 """Of one service; where more are asked for, the loops are not run: they would take for ever."""

@@ -21,13 +21,13 @@ STARTS_PYTHON = re.compile(
 EXCEPTIONS = {
     "cli/about.py": ["sys.executable"],  # prints the path
     "extras.py": ["sys.executable"] * 3,  # prints an install command
-    "experiments/lab/grading/software.py": ["sys.executable"],  # finds the installation
+    "lab/grading/software.py": ["sys.executable"],  # finds the installation
     "worlds/live/guest/stand_in_image.py": ["sys.executable"],  # copies the binary
 }
 POOL = """
 import multiprocessing, os, sys
 from importlib.util import find_spec
-from simswarm.experiments.executor import process_pool
+from simswarm.runner.executor import process_pool
 
 multiprocessing.get_all_start_methods = lambda: [sys.argv[1]]
 os.chdir(sys.argv[2])
@@ -49,7 +49,7 @@ def test_python_is_started_in_one_place():
     found = {
         module: uses
         for module, source in modules().items()
-        if module not in ("interpreter.py", "experiments/executor.py")
+        if module not in ("interpreter.py", "runner/executor.py")
         if (uses := STARTS_PYTHON.findall(source)) and uses != EXCEPTIONS.get(module)
     }
     assert found == {}, "use python_command or process_pool"

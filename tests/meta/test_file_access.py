@@ -26,13 +26,13 @@ TAKE_A_MODE = ("open", "FileIO", "GzipFile")
 OTHER_WRITERS = {
     "cli/__init__.py": ({"open"}, "os.devnull"),
     "cli/state.py": ({"os.open"}, "os.devnull"),
-    "runner/live/keeper.py": ({"os.open"}, "os.devnull"),
+    "live/keeper.py": ({"os.open"}, "os.devnull"),
     "runner/results/bundle.py": ({"open"}, "a part of a zip file"),
-    "experiments/lab/grading/sandbox.py": (
+    "lab/grading/sandbox.py": (
         {"mkdir", "chmod", "symlink_to", "shutil.copytree", "shutil.copyfile"},
         "fills a new temporary folder",
     ),
-    "experiments/lab/grading/launcher.py": (
+    "lab/grading/launcher.py": (
         {"open", "mkdir", "os.makedirs"},
         "builds the sandbox's root, and imports nothing of simswarm",
     ),
@@ -45,7 +45,7 @@ OTHER_WRITERS = {
         {"os.open", "open", "mkdir", "chmod", "unlink", "rmdir", "shutil.rmtree"},
         "a folder in /dev/shm whose owner it checks",
     ),
-    "worlds/live/supervisor/local_node.py": (
+    "live/supervisor/local_node.py": (
         {"symlink_to", "shutil.rmtree"},
         "a short path to a socket, in a new folder; a node's disk in the swarm's folder",
     ),
@@ -55,8 +55,8 @@ OTHER_WRITERS = {
         "the loop device of the host in which it runs",
     ),
     "worlds/live/guest/stand_in_image.py": ({"open"}, "a tar archive in memory"),
-    "worlds/live/hosts/image.py": ({"open"}, "a tar archive in memory"),
-    "worlds/live/supervisor/state.py": (
+    "live/hosts/image.py": ({"open"}, "a tar archive in memory"),
+    "live/supervisor/state.py": (
         {"mkdir", "rmdir", "shutil.rmtree"},
         "creates a swarm's folder, which must be new, and deletes it",
     ),
@@ -67,9 +67,18 @@ READING = {"open", "read_text", "read_bytes", "open_file", "read_file", "file_te
 OTHER_READERS = {
     "scenario/loading/load.py": {"read_text"},  # the scenario itself
     "runner/results/bundle.py": {"open_file", "open"},  # bundles
-    "experiments/plan/stack_plan.py": {"open_file"},  # checks that arguments are files
-    "runner/live/keeper.py": {"open"},  # os.devnull
-    "runner/serve/server.py": {"read_bytes"},  # --tls-cert
+    "analysis/plan/stack_plan.py": {"open_file"},  # checks that arguments are files
+    "runner/journal.py": {"read_file"},  # a journal's own files
+    "live/compare/recorded.py": {"open_file"},  # recordings
+    "live/compare/sides.py": {"read_text"},  # a sweep's locked scenario
+    "live/hosts/host.py": {"open"},  # a channel, not a file
+    "live/hosts/image.py": {"open", "read_bytes"},  # the build context
+    "live/keeper.py": {"open"},  # os.devnull
+    "live/supervisor/local_node.py": {"read_text"},  # a node's log
+    "live/supervisor/processes.py": {"read_bytes"},  # /proc
+    "live/supervisor/state.py": {"open", "read_bytes"},  # the state of a live swarm
+    "live/supervisor/takedown.py": {"read_bytes"},  # /proc
+    "serve/server.py": {"read_bytes"},  # --tls-cert
 }
 
 
@@ -144,7 +153,7 @@ def test_files_are_written_by_userfiles_alone():
     found = {
         module: unknown
         for module, source in modules().items()
-        if module != "userfiles.py"
+        if module != "files/userfiles.py"
         if (unknown := writers(source) - OTHER_WRITERS.get(module, (set(), ""))[0])
     }
     assert found == {}, "use write_file, replacing, appending, remove_file or make_folder"
@@ -154,7 +163,9 @@ def test_files_are_written_by_userfiles_alone():
 def test_the_files_of_a_scenario_are_read_by_named_files_alone():
     found = {}
     for module, source in modules().items():
-        is_watched = module.startswith(("scenario/", "docker/client/", "runner/", "runner/serve/"))
+        is_watched = module.startswith(
+            ("scenario/", "docker/client/", "runner/", "serve/", "live/")
+        )
         if is_watched and module != "scenario/text/files.py":
             used = {name.rpartition(".")[2] for name, _ in calls(source)} & READING
             if unknown := used - OTHER_READERS.get(module, set()):

@@ -86,7 +86,7 @@ def test_the_wheel_has_no_tools_and_no_doors():
     files = [Path(file.distribution_path) for file in included]
     assert Path("simswarm/scenarios/teaching/01-leader-crash.yaml") in files
     assert {file.parts[0] for file in files} == {"simswarm"}
-    assert [file for file in files if {"door.py", "doors", "benchmarks"} & {*file.parts}] == []
+    assert [file for file in files if {"components", "benchmarks"} & {*file.parts}] == []
 
 
 def install_wheel(environment: Path) -> None:

@@ -12,9 +12,9 @@ from simswarm.runner.explain import explain_task
 from simswarm.runner.fork import forked
 from simswarm.runner.results.bundle import Bundle, first_difference
 from simswarm.runner.runner import ScenarioRunner, play
-from simswarm.runner.serve.session import Session
 from simswarm.runner.state.readiness import unknown_member
 from simswarm.scenario.loading.load import load_scenario
+from simswarm.serve.session import Session
 from simswarm.swarm.base.errors import FailedPrecondition, ScenarioError
 from simswarm.swarm.base.time import SECOND
 

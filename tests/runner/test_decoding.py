@@ -6,10 +6,9 @@ import pytest
 
 import simswarm
 from simswarm.cli.app import run as command
-from simswarm.experiments.hunt.raft.draw import plan_of
-from simswarm.experiments.hunt.raft.run import play
-from simswarm.experiments.hunt.swarm.failures import run_scenario
-from simswarm.experiments.testing.recorded import RecordedCluster
+from simswarm.hunt.raft.draw import plan_of
+from simswarm.hunt.raft.run import play
+from simswarm.hunt.swarm.failures import run_scenario
 from simswarm.runner import runner
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.swarm.base.values import replace
@@ -20,6 +19,7 @@ from simswarm.swarm.wire.codec import Proposal
 from simswarm.swarm.wire.control import UpdateService
 from simswarm.swarm.wire.dispatcher import Assignments
 from simswarm.testing import simulate
+from simswarm.testing.recorded import RecordedCluster
 from simswarm.worlds.sim.object_pool import RECENT_WRITES, ObjectPool
 
 SCENARIO = """

@@ -9,10 +9,10 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from simswarm.docker.client import UsageError
-from simswarm.experiments.testing.recorded import RecordedCluster
-from simswarm.problems import ScenarioErrors
+from simswarm.files.problems import ScenarioErrors
 from simswarm.runner.cluster import Cluster, CommandFailed
 from simswarm.swarm.base.errors import Unsupported
+from simswarm.testing.recorded import RecordedCluster
 
 
 @pytest.fixture

@@ -7,8 +7,8 @@ import simpy
 
 from simswarm import Cluster, CommandFailed
 from simswarm.docker.client import UsageError
-from simswarm.experiments.testing.recorded import RecordedCluster
 from simswarm.swarm.base.errors import FailedPrecondition, Unsupported
+from simswarm.testing.recorded import RecordedCluster
 
 CREATE = "service create --name web nginx"
 

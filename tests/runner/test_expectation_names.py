@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.experiments.hunt.swarm.failures import run_scenario
-from simswarm.experiments.hunt.swarm.simplifications import scenario_shrinker
-from simswarm.experiments.sweep.job import Cell, measure
-from simswarm.experiments.sweep.sensitivity import judge_run
-from simswarm.experiments.sweep.sweep import plan
+from simswarm.analysis.sweep.job import Cell, measure
+from simswarm.analysis.sweep.sensitivity import judge_run
+from simswarm.analysis.sweep.sweep import plan
+from simswarm.hunt.swarm.failures import run_scenario
+from simswarm.hunt.swarm.simplifications import scenario_shrinker
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.model.expect import expectation_names
 from simswarm.swarm.base.errors import ScenarioError

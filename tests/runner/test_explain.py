@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 import simswarm
+from simswarm.analysis.plan.stack_plan import plan_change
 from simswarm.cli.app import run
-from simswarm.experiments.plan.stack_plan import plan_change
 from simswarm.runner.explain import explain_task
 from simswarm.scenario.loading.load import load_scenario
 

@@ -9,11 +9,11 @@ import pytest
 
 import simswarm
 from simswarm.cli.app import run as command
-from simswarm.experiments import executor
-from simswarm.experiments.testing.items import _lines_of
+from simswarm.runner import executor
 from simswarm.runner.results.result import NO_REQUESTS, OTHER_CALLS
 from simswarm.scenario.guesses import Guess, guess_lines
 from simswarm.scenario.text.settings import parse_setting
+from simswarm.testing.items import _lines_of
 
 UPDATE = """
 simswarm: 1

@@ -7,7 +7,7 @@ import warnings
 import pytest
 
 import simswarm
-from simswarm.experiments.sweep.sweep import plan
+from simswarm.analysis.sweep.sweep import plan
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import SECOND

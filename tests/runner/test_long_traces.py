@@ -10,8 +10,8 @@ from random import Random
 import pytest
 
 import simswarm
-from simswarm import userfiles
 from simswarm.cli.app import run
+from simswarm.files import userfiles
 from simswarm.runner.results.bundle import Bundle
 from simswarm.swarm.base.trace import record_of
 from simswarm.worlds.sim import trace_store

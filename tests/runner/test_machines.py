@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simswarm import Cluster
-from simswarm.problems import ScenarioErrors
+from simswarm.files.problems import ScenarioErrors
 from simswarm.runner.faults.budget import keeps_quorum
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_locked, load_scenario

@@ -8,18 +8,18 @@ import pytest
 
 import simswarm
 from simswarm.cli.app import run as run_command
-from simswarm.experiments.hunt.raft.run import HELD, UNKNOWN
-from simswarm.experiments.hunt.swarm.failures import run_scenario
-from simswarm.experiments.hunt.swarm.target import Swarm, caught
-from simswarm.experiments.testing.items import _lines_of
-from simswarm.experiments.testing.recorded import RecordedCluster
-from simswarm.experiments.validate.runs import simulate_here
+from simswarm.hunt.raft.run import HELD, UNKNOWN
+from simswarm.hunt.swarm.failures import run_scenario
+from simswarm.hunt.swarm.target import Swarm, caught
+from simswarm.live.validate.runs import simulate_here
 from simswarm.runner import waiting
 from simswarm.runner.cluster import CommandFailed
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
 from simswarm.swarm.base.errors import InvalidSpec, NotFound
 from simswarm.testing import simulate
+from simswarm.testing.items import _lines_of
+from simswarm.testing.recorded import RecordedCluster
 
 HEAD = """simswarm: 1
 cluster: {managers: 1, workers: 1, network: perfect}

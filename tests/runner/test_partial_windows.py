@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.experiments.sweep.job import Cell, Job, run_job
-from simswarm.experiments.sweep.sweep import summarise, summary_rows
+from simswarm.analysis.sweep.job import Cell, Job, run_job
+from simswarm.analysis.sweep.sweep import summarise, summary_rows
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario
 

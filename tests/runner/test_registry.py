@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.runner.live.options import LiveOptions
-from simswarm.runner.live.support import check_live
+from simswarm.live.options import LiveOptions
+from simswarm.live.support import check_live
 from simswarm.scenario.loading.load import load_scenario, read
 from simswarm.scenario.loading.write import lock
 from simswarm.swarm.base.errors import InvalidSpec, ScenarioError

@@ -7,7 +7,7 @@ import zipfile
 import pytest
 
 import simswarm
-from simswarm.experiments.hunt.determinism import check_again
+from simswarm.hunt.determinism import check_again
 from simswarm.report.story import Story
 from simswarm.runner.cluster import Cluster
 from simswarm.swarm.base.errors import ScenarioError, SimswarmError

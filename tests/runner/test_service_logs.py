@@ -6,9 +6,9 @@ import re
 
 import pytest
 
-from simswarm.experiments.testing.recorded import RecordedCluster
 from simswarm.runner.cluster import Cluster, CommandFailed
 from simswarm.swarm.base.errors import InvalidSpec, Unsupported
+from simswarm.testing.recorded import RecordedCluster
 
 INCOMPLETE = (
     "error from daemon in stream: Error grabbing logs: rpc error: code = Unknown desc = warning: "

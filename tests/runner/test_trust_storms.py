@@ -15,7 +15,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from simswarm.experiments.hunt.mutants.patch import Patch
+from simswarm.hunt.mutants.patch import Patch
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.model.objects import NodeState

@@ -7,10 +7,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pydantic_core import PydanticCustomError
 
+from simswarm.files.yamltext import Real
 from simswarm.scenario.grammar import durations, moments, quantities, targets
 from simswarm.scenario.grammar.durations import Fixed, Quantiles, Uniform
 from simswarm.swarm.base.time import HOUR, MILLISECOND, MINUTE, SECOND
-from simswarm.yamltext import Real
 
 SPANS = st.integers(0, durations.LONGEST)
 

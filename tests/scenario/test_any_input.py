@@ -13,12 +13,12 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from simswarm.problems import ScenarioErrors
+from simswarm.files.problems import ScenarioErrors
+from simswarm.files.yamltext import Document
 from simswarm.scenario.loading.load import check, load_scenario
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.text.codes import CODES
-from simswarm.yamltext import Document
 from tests.scenario.places import EVERYTHING, EXAMPLES, ROOT
 
 STACK = Document((EXAMPLES / "docker-stack.yml").read_text(), "stack").data

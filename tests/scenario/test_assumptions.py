@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
+from simswarm.files.yamltext import Document
 from simswarm.runner.fork import forked
 from simswarm.runner.runner import play
 from simswarm.scenario.assumptions import assumed_settings, cluster_guesses
 from simswarm.scenario.loading.load import check, load_changed, load_locked, load_scenario
 from simswarm.scenario.loading.write import lock, written
 from simswarm.swarm.base.time import SECOND
-from simswarm.yamltext import Document
 
 DEMANDING = """simswarm: 1
 stack:

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.problems import Problem, ScenarioErrors
+from simswarm.files.problems import Problem, ScenarioErrors
 from simswarm.scenario.loading.load import check, load_scenario
 from simswarm.scenario.text.codes import CODES, explain
 

@@ -7,7 +7,7 @@ import json
 import pytest
 
 import simswarm
-from simswarm.problems import ScenarioErrors
+from simswarm.files.problems import ScenarioErrors
 from simswarm.scenario.loading.load import check, load_locked, load_scenario, read
 from simswarm.scenario.loading.stacks import parse_docker_action
 from simswarm.scenario.loading.write import lock

@@ -5,6 +5,7 @@ from __future__ import annotations
 import jsonschema
 import pytest
 
+from simswarm.files.yamltext import Document
 from simswarm.scenario.grammar import targets
 from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.grammar.durations import Fixed, Uniform
@@ -16,7 +17,6 @@ from simswarm.scenario.model import actions, expect
 from simswarm.scenario.model.images import ImageBehaviour
 from simswarm.swarm.base.time import MILLISECOND, MINUTE, SECOND
 from simswarm.swarm.model.specs import FailureAction, UpdateOrder
-from simswarm.yamltext import Document
 from tests.scenario.places import EVERYTHING, EXAMPLES
 
 NAMES = (

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 from pydantic import TypeAdapter
 
-from simswarm.experiments.hunt.swarm.target import Swarm
+from simswarm.hunt.swarm.target import Swarm
 from simswarm.scenario.grammar.forms import FrozenModel
 from simswarm.scenario.loading.load import load_locked, load_scenario
 from simswarm.scenario.loading.write import lock

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.problems import ScenarioErrors
+from simswarm.files.problems import ScenarioErrors
 from simswarm.runner.fork import forked
 from simswarm.scenario.loading.load import load_scenario
 

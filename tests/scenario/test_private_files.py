@@ -8,15 +8,15 @@ from pathlib import Path
 import pytest
 
 import simswarm
+from simswarm.analysis.sweep.sweep import plan
 from simswarm.cli.app import run
-from simswarm.experiments.sweep.sweep import plan
-from simswarm.experiments.testing.recorded import RecordedCluster
 from simswarm.runner.fork import forked
 from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.loading.load import check, load_locked, load_scenario
 from simswarm.scenario.secrets_configs import Files, LockedFiles, StackFiles
 from simswarm.scenario.text.files import NamedFiles
 from simswarm.swarm.base.errors import PrivateFileWarning
+from simswarm.testing.recorded import RecordedCluster
 
 
 @pytest.mark.parametrize(

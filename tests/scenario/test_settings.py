@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.problems import ScenarioErrors
+from simswarm.files.problems import ScenarioErrors
 from simswarm.scenario.loading.load import check, load_scenario
 from simswarm.scenario.text.settings import BadPath, assign, parse_setting
 

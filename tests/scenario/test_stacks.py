@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.problems import ScenarioErrors
+from simswarm.files.problems import ScenarioErrors
 from simswarm.scenario.loading.load import check, load_locked, load_scenario
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import actions

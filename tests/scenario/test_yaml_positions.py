@@ -9,10 +9,10 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from simswarm.problems import Place, ScenarioErrors
+from simswarm.files.problems import Place, ScenarioErrors
+from simswarm.files.yamltext import Document, Real
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
-from simswarm.yamltext import Document, Real
 
 TEXT = (
     """\

@@ -7,8 +7,8 @@ import yaml
 
 from simswarm.docker.compose.client import client
 from simswarm.docker.compose.yaml import StackDocument
-from simswarm.problems import ScenarioErrors
-from simswarm.yamltext import Document
+from simswarm.files.problems import ScenarioErrors
+from simswarm.files.yamltext import Document
 
 
 @pytest.fixture(autouse=True, params=["as installed", "without libyaml"])

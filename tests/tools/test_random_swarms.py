@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from simswarm.experiments.testing.strategies import Drawn
+from simswarm.testing.strategies import Drawn
 from tools.random_swarms import Outcome, outcome, page
 
 PARTS = {

@@ -20,9 +20,9 @@ from collections.abc import Callable
 from hashlib import sha256
 from pathlib import Path
 
-from simswarm.experiments.executor import Workers, process_pool
-from simswarm.experiments.hunt.search import Search, Totals
-from simswarm.experiments.hunt.target import Target
+from simswarm.hunt.search import Search, Totals
+from simswarm.hunt.target import Target
+from simswarm.runner.executor import Workers, process_pool
 from tools.benchmarks.catalogues import CONTROLS
 from tools.benchmarks.running import ROOT
 

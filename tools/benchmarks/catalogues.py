@@ -4,7 +4,7 @@
 
 To add a catalogue, add an entry to `CATALOGUES`; searches, journal and pages need no change.
 
-Not here: the bugs (`simswarm/experiments/hunt/mutants/`), the searches (`detection`).
+Not here: the bugs (`simswarm/hunt/mutants/`), the searches (`detection`).
 """
 
 from __future__ import annotations
@@ -12,12 +12,12 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from simswarm.experiments.hunt.mutants import MUTANTS, SWARM_MUTANTS, Mutant
-from simswarm.experiments.hunt.raft.draw import PROFILES
-from simswarm.experiments.hunt.raft.states import FAULT_KINDS, PROBES
-from simswarm.experiments.hunt.swarm.states import ALL_STATES
-from simswarm.experiments.hunt.swarm.target import Swarm
-from simswarm.experiments.hunt.target import Managers, Target
+from simswarm.hunt.mutants import MUTANTS, SWARM_MUTANTS, Mutant
+from simswarm.hunt.raft.draw import PROFILES
+from simswarm.hunt.raft.states import FAULT_KINDS, PROBES
+from simswarm.hunt.swarm.states import ALL_STATES
+from simswarm.hunt.swarm.target import Swarm
+from simswarm.hunt.target import Managers, Target
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.shipped import find_scenario

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from simswarm.experiments.hunt.raft.run import HELD, NOT_RECOVERABLE, UNKNOWN
+from simswarm.hunt.raft.run import HELD, NOT_RECOVERABLE, UNKNOWN
 from tools.benchmarks.catalogues import Catalogue
 from tools.benchmarks.journal import Journal
 from tools.benchmarks.survival import upper_bound

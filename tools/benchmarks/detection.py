@@ -34,9 +34,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from simswarm.experiments.executor import process_pool
-from simswarm.experiments.hunt.mutants import Mutant
-from simswarm.experiments.hunt.target import Target
+from simswarm.hunt.mutants import Mutant
+from simswarm.hunt.target import Target
+from simswarm.runner.executor import process_pool
 from tools.benchmarks.catalogues import BUGS, CATALOGUES, CONTROLS, PARTS
 from tools.benchmarks.detectionpage import write_pages
 from tools.benchmarks.journal import Journal, Line

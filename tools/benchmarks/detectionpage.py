@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from io import StringIO
 from pathlib import Path
 
-from simswarm.experiments.hunt.mutants import Mutant
+from simswarm.hunt.mutants import Mutant
 from simswarm.report.sample import ecdf
 from tools.benchmarks.catalogues import Catalogue
 from tools.benchmarks.controlpage import Control
@@ -124,7 +124,7 @@ def _head(name: str, option: str) -> list[str]:
         "# Detection power for our own planted bugs",
         "",
         "How well `simswarm hunt` finds bugs that are planted one at a time "
-        "(`simswarm/experiments/hunt/mutants/`), and how many false alarms it "
+        "(`simswarm/hunt/mutants/`), and how many false alarms it "
         "gives for the correct code. "
         f"{written_by(f'python -m tools.benchmarks.detection{option}')}; "
         "`--control N` adds the hunts of the correct code. "

@@ -37,8 +37,8 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
+from simswarm.live.supervisor.state import StateFolder
 from simswarm.swarm.base.errors import NotFound
-from simswarm.worlds.live.supervisor.state import StateFolder
 from tools.benchmarks.machine import describe
 from tools.benchmarks.running import ROOT
 from tools.origin import written_by

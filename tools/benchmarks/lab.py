@@ -18,7 +18,7 @@ from functools import partial
 from pathlib import Path
 
 from simswarm import lab
-from simswarm.experiments.lab.students import VERSIONS, glued
+from simswarm.lab.students import VERSIONS, glued
 from tools.benchmarks.lab_mistakes import MISTAKES, SOURCE, raft_with, source_with
 from tools.benchmarks.lab_raft import MyRaft
 

@@ -23,9 +23,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from time import process_time
 
-from simswarm.experiments.hunt.raft.draw import plan_of
-from simswarm.experiments.hunt.raft.plan import Crash, Fault, Isolate, Pause, Plan
-from simswarm.experiments.hunt.raft.run import Outcome, play
+from simswarm.hunt.raft.draw import plan_of
+from simswarm.hunt.raft.plan import Crash, Fault, Isolate, Pause, Plan
+from simswarm.hunt.raft.run import Outcome, play
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import replace
 from tools.benchmarks.machine import bare_calls, describe, pin

@@ -25,7 +25,7 @@ from contextlib import closing
 import psutil
 
 from simswarm.testing import DockerSwarm
-from tests.runner.serve.served import Served, client_of, served
+from tests.serve.served import Served, client_of, served
 
 READS = ("/_ping", "/info", "/nodes", "/services?status=1", "/tasks", "/networks", "/swarm")
 LISTS = (

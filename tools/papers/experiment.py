@@ -10,7 +10,7 @@ from pathlib import Path
 from time import process_time
 from typing import Any
 
-from simswarm.experiments.journal import Journal, run_parameters, short_id
+from simswarm.runner.journal import Journal, run_parameters, short_id
 
 BATCH = 100
 """The number of trials for each line of the journal."""

@@ -20,9 +20,9 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from simswarm.worlds.live.hosts.choice import find_machines
-from simswarm.worlds.live.hosts.image import host_image
-from simswarm.worlds.live.hosts.machine import Machine
+from simswarm.live.hosts.choice import find_machines
+from simswarm.live.hosts.image import host_image
+from simswarm.live.hosts.machine import Machine
 from tools.origin import written_by
 from tools.stock_kernel.virtual_machine import HERE, booted, build_disk, docker
 

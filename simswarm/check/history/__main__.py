@@ -16,9 +16,9 @@ from simswarm.check.history.checking import STEPS, Verdict, check
 from simswarm.check.history.model import Json, Register
 from simswarm.check.history.picture import picture, shown
 from simswarm.check.history.reading import Line, read
+from simswarm.files.userfiles import open_file, read_lines
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.printable import printable
-from simswarm.userfiles import open_file, read_lines
 
 CODES = {"linearizable": 0, "not linearizable": 1, "unknown": 3}
 USAGE, INTERRUPTED = 2, 130

@@ -2,5 +2,5 @@
 
 `object_json` and `service_json` write it; `bodies` and `service_specs` read it, and `answers`
 reads a real engine's objects. `versions` has what differs between versions of the API.
-The server is `runner/serve`.
+The server is `serve`.
 """

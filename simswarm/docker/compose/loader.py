@@ -35,7 +35,7 @@ from simswarm.docker.compose.variables import interpolate
 from simswarm.docker.compose.yaml import StackDocument, text_of
 from simswarm.docker.flags import BadValue, quoted
 from simswarm.docker.values import variables
-from simswarm.problems import InvalidYaml
+from simswarm.files.problems import InvalidYaml
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.image_names import reference_error
 from simswarm.swarm.model.secrets_configs import SecretOrConfigKind

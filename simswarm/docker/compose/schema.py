@@ -25,7 +25,7 @@ from simswarm.docker.compose.ports import parse_ports
 from simswarm.docker.compose.yaml import OddMapping, text_of
 from simswarm.docker.flags import BadValue
 from simswarm.docker.values import duration
-from simswarm.problems import did_you_mean
+from simswarm.files.problems import did_you_mean
 
 ALWAYS, NEVER = 0, 99
 _CALLED = {"object": "mapping", "array": "list"}

@@ -17,9 +17,9 @@ from yaml import MappingNode, Node, ScalarNode, SequenceNode
 from yaml.scanner import ScannerError
 
 from simswarm.docker.compose.client import Client
-from simswarm.problems import InvalidYaml, Place, Problem
-from simswarm.yamlsyntax import DEEPEST, TAG, UNTAGGED
-from simswarm.yamltext import Document, syntax_hint
+from simswarm.files.problems import InvalidYaml, Place, Problem
+from simswarm.files.yamlsyntax import DEEPEST, TAG, UNTAGGED
+from simswarm.files.yamltext import Document, syntax_hint
 
 
 def first_document(text: str, document: Document, client: Client) -> Node | None:

@@ -28,9 +28,9 @@ from simswarm.docker.compose.client import Client
 from simswarm.docker.compose.model import Path, StackRefusal
 from simswarm.docker.compose.syntax import first_document
 from simswarm.docker.flags import quoted
-from simswarm.problems import InvalidYaml
-from simswarm.yamlsyntax import TAG
-from simswarm.yamltext import Builder, Document, is_merge, merged
+from simswarm.files.problems import InvalidYaml
+from simswarm.files.yamlsyntax import TAG
+from simswarm.files.yamltext import Builder, Document, is_merge, merged
 
 _WORDS: dict[str, Any] = {
     **dict.fromkeys(("true", "True", "TRUE"), True),

@@ -17,10 +17,10 @@ from hashlib import sha256
 from html import escape
 from pathlib import Path
 
+from simswarm.files.userfiles import refuse_inputs, write_file
 from simswarm.scenario.guesses import guess_lines
 from simswarm.swarm.base.printable import printable
 from simswarm.swarm.base.words import plural
-from simswarm.userfiles import refuse_inputs, write_file
 
 _FOLDER = Path(__file__).parent
 

@@ -34,10 +34,10 @@ from typing import Annotated, Any
 
 import msgspec
 
+from simswarm.files.userfiles import open_file, replacing, unpacked_lines
 from simswarm.runner.results.result import Json
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.trace import TraceRecord, record_of
-from simswarm.userfiles import open_file, replacing, unpacked_lines
 from simswarm.worlds.sim.trace_store import TraceStore
 
 SUFFIX = ".swrun"

@@ -3,7 +3,7 @@
     simulation ──> Usage ──> run_guesses ──> the result, the page, `sensitivity`
                                   └──> relevant_guesses ──> the terminal, sweeps, pytest
 
-Not here: inference (`scenario/inference.py`), varying guesses (`experiments/sweep/`).
+Not here: inference (`scenario/inference.py`), varying guesses (`analysis/sweep/`).
 """
 
 from __future__ import annotations

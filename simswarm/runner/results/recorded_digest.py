@@ -3,7 +3,7 @@
 A run that misses the digest is not the recorded one, so it can't pass. A run that options have
 changed isn't expected to reach it.
 
-Not here: writing recordings (`runner/serve/session.py`), comparing with a bundle (`cli/replay.py`).
+Not here: writing recordings (`serve/session.py`), comparing with a bundle (`cli/replay.py`).
 """
 
 from __future__ import annotations

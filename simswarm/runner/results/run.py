@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 
 from simswarm import __version__
 from simswarm.check.invariant import Invariant
+from simswarm.files.userfiles import refuse_inputs
 from simswarm.runner.expectations.checker import ExpectationResult, Verdict
 from simswarm.runner.premises import UnmetPremise
 from simswarm.runner.results.bundle import bundle_name, write_bundle
@@ -33,7 +34,6 @@ from simswarm.swarm.base.errors import InvalidSpec, PrivateFileWarning
 from simswarm.swarm.base.time import Duration, Span, duration_argument
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.words import plural
-from simswarm.userfiles import refuse_inputs
 from simswarm.worlds.sim.digest import Checkpoint
 
 if TYPE_CHECKING:

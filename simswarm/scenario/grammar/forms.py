@@ -24,7 +24,7 @@ from pydantic import (
 )
 from pydantic_core import CoreSchema, PydanticCustomError, core_schema
 
-from simswarm.problems import did_you_mean
+from simswarm.files.problems import did_you_mean
 from simswarm.swarm.base.values import Value
 
 T = TypeVar("T")

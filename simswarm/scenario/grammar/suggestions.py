@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from simswarm.problems import did_you_mean
+from simswarm.files.problems import did_you_mean
 from simswarm.scenario.grammar.forms import invalid
 
 SYNONYMS = {

@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from simswarm.problems import Problem, did_you_mean
+from simswarm.files.problems import Problem, did_you_mean
+from simswarm.files.yamltext import Path
 from simswarm.scenario.inference import Inferred, find_used_hosts, flow_targets, infer, path_between
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.model import Flow, Scenario
 from simswarm.scenario.model.applications import Application, Quorum
 from simswarm.scenario.services import KnownService, Services
 from simswarm.worlds.sim.traffic.requests import BY_PORT
-from simswarm.yamltext import Path
 
 _COMMON_NETWORK = "give both a network in common"
 

@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from simswarm.problems import Problem
+from simswarm.files.problems import Problem
 from simswarm.scenario.loading.missing import known_constraints
 from simswarm.scenario.loading.node_traits import nodes_of
 from simswarm.scenario.loading.placement import setting_hint

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from simswarm.problems import Problem, did_you_mean
+from simswarm.files.problems import Problem, did_you_mean
+from simswarm.files.yamltext import Path
 from simswarm.scenario.loading.reading import Reading
-from simswarm.yamltext import Path
 
 
 def copy_errors(reading: Reading) -> Iterator[Problem]:

@@ -13,7 +13,8 @@ from collections.abc import Iterable, Iterator
 from simswarm.docker.client.commands.node import NodeUpdateCommand
 from simswarm.docker.client.commands.secrets import STDIN, CreateSecretOrConfigCommand
 from simswarm.docker.client.commands.service import CreateCommand, UpdateCommand
-from simswarm.problems import Problem, did_you_mean
+from simswarm.files.problems import Problem, did_you_mean
+from simswarm.files.yamltext import Document, Path
 from simswarm.scenario.loading.applications import application_lints
 from simswarm.scenario.loading.containers import container_lints, refused_settings
 from simswarm.scenario.loading.externals import existing_things, needed
@@ -53,7 +54,6 @@ from simswarm.swarm.model.specs import (
     ServiceSpec,
 )
 from simswarm.swarm.model.versions import rules_of
-from simswarm.yamltext import Document, Path
 
 NO_EFFECT = "networks and ports have no effect without `traffic`: nothing travels on them"
 ON_SWITCHES = ("crash", "restart", "partition", "link", "heal")

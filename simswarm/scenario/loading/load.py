@@ -23,12 +23,13 @@ from pydantic_core import PydanticCustomError
 
 from simswarm.docker.compose.client import client
 from simswarm.docker.compose.yaml import StackDocument
-from simswarm.problems import (
+from simswarm.files.problems import (
     Problem,
     ScenarioErrors,
     sorted_problems,
     without_repeated_warnings,
 )
+from simswarm.files.yamltext import Document, Path
 from simswarm.scenario.grammar.moments import event_id
 from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.assume import with_assumed, without_assumed
@@ -50,7 +51,6 @@ from simswarm.scenario.text.confinement import Confinement
 from simswarm.scenario.text.files import NamedFiles, Unreadable, read_text, withhold_foreign_text
 from simswarm.scenario.text.settings import BadPath, FlagValue, assign, steps
 from simswarm.scenario.text.translate import Translator
-from simswarm.yamltext import Document, Path
 
 Settings = Mapping[str, Any]
 LOCKED = "scenario.lock.yaml"

@@ -14,12 +14,12 @@ from pydantic import BaseModel
 from simswarm.docker.client.commands.node import NodeUpdateCommand
 from simswarm.docker.client.commands.service import ScaleCommand, UpdateCommand
 from simswarm.docker.client.objects import RemoveCommand
+from simswarm.files.yamltext import Path
 from simswarm.scenario.grammar import targets
 from simswarm.scenario.loading.networks import unknown_service
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.cluster import NodeSettings
 from simswarm.scenario.model.traffic import OUTSIDE
-from simswarm.yamltext import Path
 
 NameKind: TypeAlias = Literal[
     "target", "host", "node", "node or service", "node argument", "service", "zone"

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from itertools import product
 
-from simswarm.problems import Problem, did_you_mean
+from simswarm.files.problems import Problem, did_you_mean
+from simswarm.files.yamltext import Path
 from simswarm.scenario.grammar.forms import shorten
 from simswarm.scenario.grammar.targets import is_name, write_target
 from simswarm.scenario.inference import infer
@@ -17,7 +18,6 @@ from simswarm.scenario.services import Services
 from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
 from simswarm.worlds.sim.traffic.requests import BY_PORT
-from simswarm.yamltext import Path
 
 TOPOLOGY: Path = ("cluster", "topology")
 Mistake = tuple[str, Path, str]

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from math import ceil
 from typing import NamedTuple
 
-from simswarm.problems import Problem, did_you_mean
+from simswarm.files.problems import Problem, did_you_mean
 from simswarm.scenario.grammar.quantities import write_cpus
 from simswarm.scenario.loading.missing import known_constraints
 from simswarm.scenario.loading.node_traits import (

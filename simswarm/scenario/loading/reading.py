@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from simswarm.problems import Place
+from simswarm.files.problems import Place
+from simswarm.files.yamltext import Document, Path
 from simswarm.scenario.loading.stack_files import ReadStack
 from simswarm.scenario.model import Scenario
-from simswarm.yamltext import Document, Path
 
 
 class Reading(NamedTuple):

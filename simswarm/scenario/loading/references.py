@@ -21,7 +21,8 @@ from simswarm.docker.client.commands.service import CreateCommand
 from simswarm.docker.client.commands.stack import DeployCommand
 from simswarm.docker.compose.stacks import scoped
 from simswarm.docker.wording import reworded
-from simswarm.problems import Place, Problem, did_you_mean
+from simswarm.files.problems import Place, Problem, did_you_mean
+from simswarm.files.yamltext import Path
 from simswarm.scenario.grammar import variables
 from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.grammar.cel import Path as Variable
@@ -50,7 +51,6 @@ from simswarm.scenario.services import Services
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.model.image_names import tagged
 from simswarm.worlds.sim.traffic.requests import ERRORS
-from simswarm.yamltext import Path
 
 METRICS = ("leader_changes", "term", "tasks")
 """The metrics of a sweep, besides expectations."""

@@ -28,7 +28,8 @@ from simswarm.docker.compose.variables import VariableUse, empty_variables, vari
 from simswarm.docker.compose.yaml import StackDocument
 from simswarm.docker.errors import Refusal
 from simswarm.docker.values import MAX_REPLICAS
-from simswarm.problems import Problem, did_you_mean
+from simswarm.files.problems import Problem, did_you_mean
+from simswarm.files.yamltext import Document, Padded, Path
 from simswarm.scenario.secrets_configs import Files, LockedFiles, StackFiles
 from simswarm.scenario.size_budget import MeteredVariables
 from simswarm.swarm.base.errors import InvalidSpec, SimswarmError
@@ -43,7 +44,6 @@ from simswarm.swarm.manager.controlapi.validation import (
 from simswarm.swarm.model.constraints import parse
 from simswarm.swarm.model.secrets_configs import KINDS, SecretOrConfigSpec
 from simswarm.swarm.model.specs import Replicated, ReplicatedJob, ServiceSpec
-from simswarm.yamltext import Document, Padded, Path
 
 FOLDER = "/stack"
 """The folder of every stack file in simulations."""

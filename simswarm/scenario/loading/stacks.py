@@ -28,7 +28,8 @@ from simswarm.docker.compose.model import Config, Purpose
 from simswarm.docker.compose.variables import VariableUse, WatchedVariables
 from simswarm.docker.compose.yaml import StackDocument
 from simswarm.docker.wording import reworded
-from simswarm.problems import Problem, ScenarioErrors
+from simswarm.files.problems import Problem, ScenarioErrors
+from simswarm.files.yamltext import Document, Path
 from simswarm.scenario.grammar.forms import describe
 from simswarm.scenario.loading.stack_files import ReadStack, Source, read_stack, uses_of_variables
 from simswarm.scenario.model import Scenario
@@ -48,7 +49,6 @@ from simswarm.scenario.secrets_configs import (
 from simswarm.scenario.size_budget import SizeBudget
 from simswarm.scenario.text.files import NamedFiles, Unreadable
 from simswarm.swarm.base.errors import Unsupported
-from simswarm.yamltext import Document, Path
 
 _LONG_DEPLOY = ("stack", "name", "prune")
 

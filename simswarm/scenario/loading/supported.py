@@ -12,14 +12,14 @@ from collections.abc import Iterator
 from typing import Literal
 
 from simswarm.docker.client import Followable, UsageError, parse
-from simswarm.problems import Problem
+from simswarm.files.problems import Problem
+from simswarm.files.yamltext import Path
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import flows_to
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.expect import Availability
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.model.versions import OLDEST, version
-from simswarm.yamltext import Path
 
 TRAFFIC_METRICS = ("failed_requests", "broken_connections", "latency")
 

@@ -26,7 +26,8 @@ from simswarm.docker.client.commands.secrets import CreateSecretOrConfigCommand
 from simswarm.docker.client.commands.service import CreateCommand, UpdateCommand
 from simswarm.docker.compose.variables import VariableUse
 from simswarm.docker.flags import BadValue
-from simswarm.problems import Problem
+from simswarm.files.problems import Problem
+from simswarm.files.yamltext import Path
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.copy import HIDDEN_PREFIX
 from simswarm.scenario.model.environment import (
@@ -41,7 +42,6 @@ from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.redaction import redact
 from simswarm.scenario.text.files import NamedFiles, Unreadable
 from simswarm.swarm.base.errors import SimswarmError
-from simswarm.yamltext import Path
 
 Report = Callable[[str, str, Path], Problem]
 """Creates a problem from an error code, a message, and the path of the wrong value."""

@@ -10,9 +10,9 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from simswarm.files.yamltext import Padded, Real, plain_scalar
 from simswarm.scenario.loading.missing import missing_settings
 from simswarm.scenario.model import Event, Scenario
-from simswarm.yamltext import Padded, Real, plain_scalar
 
 NARROW = 90
 """Maximum length of a value that stays on one line."""

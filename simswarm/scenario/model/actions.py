@@ -20,7 +20,7 @@ from typing import Annotated, Any, ClassVar, Literal, Self, TypeAlias
 from pydantic import ConfigDict, Field, RootModel, model_validator
 
 from simswarm.docker.client import CommandLine, UsageError, parse
-from simswarm.problems import did_you_mean
+from simswarm.files.problems import did_you_mean
 from simswarm.scenario.grammar.durations import SignedSpan, Span, Spread
 from simswarm.scenario.grammar.forms import (
     CustomSyntax,

@@ -7,9 +7,9 @@ from typing import Self
 
 from pydantic import PrivateAttr
 
+from simswarm.files.yamltext import Document
 from simswarm.scenario.grammar.forms import FrozenModel
 from simswarm.scenario.model.environment import Variable
-from simswarm.yamltext import Document
 
 
 @dataclass(frozen=True)

@@ -6,6 +6,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import ConfigDict, Field
 
+from simswarm.files.yamltext import Document
 from simswarm.scenario.grammar.durations import LONGEST_RUN, Span, TimeRangeField
 from simswarm.scenario.grammar.durations import Spread as DurationDistribution
 from simswarm.scenario.grammar.forms import (
@@ -37,7 +38,6 @@ from simswarm.scenario.model.stack import Stack, StacksField
 from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.worlds.sim.machine.images import entry_name
-from simswarm.yamltext import Document
 
 Fault = Literal["crash", "pause", "slow", "partition", "link", "disk", "clock", "operate"]
 """Kinds of random faults; `operate` stands for many commands of an operator in a short time."""

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from simswarm.files.userfiles import real_path
 from simswarm.swarm.base.errors import ScenarioError
-from simswarm.userfiles import real_path
 
 OUTSIDE = "it leads out of the project; if you trust the project, pass --allow-outside-files"
 

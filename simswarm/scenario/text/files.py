@@ -13,10 +13,10 @@ from collections.abc import Sequence
 from pathlib import Path as FilePath
 from typing import Literal
 
-from simswarm.problems import Problem, ScenarioErrors, did_you_mean
+from simswarm.files.problems import Problem, ScenarioErrors, did_you_mean
+from simswarm.files.userfiles import open_file, read_file
 from simswarm.scenario.shipped import shipped_scenarios
 from simswarm.scenario.text.confinement import OUTSIDE, Confinement
-from simswarm.userfiles import open_file, read_file
 
 TEXT_NAME = "scenario"
 """The file name that messages show for a scenario that was given as text."""

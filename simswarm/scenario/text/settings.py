@@ -15,10 +15,10 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from simswarm.problems import ScenarioErrors, did_you_mean
+from simswarm.files.problems import ScenarioErrors, did_you_mean
+from simswarm.files.yamltext import Document, Path
 from simswarm.scenario.grammar.forms import describe
 from simswarm.swarm.base.values import Value
-from simswarm.yamltext import Document, Path
 
 _STEP = re.compile(r"""\.?(?:\[\s*(?:"([^"]*)"|'([^']*)'|(\d{1,6}))\s*\]|([^.\[\]]+))""")
 

@@ -17,11 +17,11 @@ from pydantic import BaseModel, RootModel, ValidationError
 from pydantic.fields import FieldInfo
 from pydantic_core import ErrorDetails
 
-from simswarm.problems import Place, Problem, did_you_mean
+from simswarm.files.problems import Place, Problem, did_you_mean
+from simswarm.files.yamltext import Document, Path
 from simswarm.scenario.grammar.forms import describe
 from simswarm.scenario.grammar.suggestions import suggest_key
 from simswarm.swarm.base.time import format_duration
-from simswarm.yamltext import Document, Path
 
 MAX_LISTED_KEYS = 12
 """Maximum number of valid keys listed in the hint for an unknown key."""

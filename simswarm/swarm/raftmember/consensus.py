@@ -7,7 +7,7 @@
                   └── process_ready: repeat until there is no Ready left
 
 The state machine of a manager is the swarm's store (`manager/replica.py`), that of a member in
-tests of Raft alone is a key-value store (`experiments/hunt/raft/node.py`).
+tests of Raft alone is a key-value store (`hunt/raft/node.py`).
 
 Invariants:
     I1. A message that depends on a write is sent once the write is durable. A failed write stops

@@ -3,7 +3,7 @@
 A setting is passed on to the engine, used by the swarm itself, or left out and reported. Some of
 those that are passed on give a container power over its host; they need the user's permission.
 
-Not here: passing them on (`live/docker.py`), reporting them (`runner/live/support.py`).
+Not here: passing them on (`live/docker.py`), reporting them (`live/support.py`).
 """
 
 from __future__ import annotations

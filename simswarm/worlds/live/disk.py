@@ -34,10 +34,10 @@ from pathlib import Path
 from typing import TypeVar
 from urllib.parse import quote, unquote
 
+from simswarm.files.userfiles import appending, make_subfolder
 from simswarm.swarm.base.effects import Write, WriteMode
 from simswarm.swarm.base.errors import FailedPrecondition, StorageCorrupt
 from simswarm.swarm.base.records import HEADER, frame, frame_file, recover
-from simswarm.userfiles import appending, make_subfolder
 from simswarm.worlds.live.background import spawn
 
 T = TypeVar("T")

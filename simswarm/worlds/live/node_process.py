@@ -32,6 +32,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from simswarm.extras import needed_by
+from simswarm.files.userfiles import appending, remove_file
 from simswarm.swarm.base.effects import Effect, Field, Identity
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import RemoteProtocolError, SimswarmError, describe_os_error
@@ -40,7 +41,6 @@ from simswarm.swarm.manager.manager import Manager
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.node.node import Node
 from simswarm.swarm.store import Change, Store
-from simswarm.userfiles import appending, remove_file
 from simswarm.worlds.live.background import spawn
 from simswarm.worlds.live.control import (
     AllowPrivileges,

@@ -15,7 +15,7 @@ import hmac
 import os
 from pathlib import Path
 
-from simswarm.userfiles import appending
+from simswarm.files.userfiles import appending
 
 KEY_FILE = "key"
 KEY_BYTES = 32

@@ -24,12 +24,12 @@ from typing import Any
 
 import msgspec
 
+from simswarm.files.userfiles import appending
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.errors import RemoteProtocolError
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.store import Change
-from simswarm.userfiles import appending
 from simswarm.worlds.live.watch import RaftSeen
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import simswarm
-from simswarm.experiments.hunt.mutants import planted
+from simswarm.hunt.mutants import planted
 
 RULE = "nodes refuse only damaged disks"
 SCENARIO = """

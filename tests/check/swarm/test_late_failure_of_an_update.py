@@ -2,7 +2,7 @@
 
 import pytest
 
-from simswarm.experiments.hunt.swarm.failures import run_scenario
+from simswarm.hunt.swarm.failures import run_scenario
 from tools.benchmarks.catalogues import CONTROLS
 
 

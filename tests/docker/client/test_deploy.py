@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from tools.doors.client import Swarm
-from tools.doors.stack_files import StackFolder
+from tools.components.client import Swarm
+from tools.components.stack_files import StackFolder
 
 WEB = "services: {web: {image: 'nginx:1', deploy: {labels: {a: b}}}}"
 

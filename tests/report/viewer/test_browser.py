@@ -15,7 +15,7 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect, sync_playwright
 
 import simswarm
-from simswarm.experiments.audit.page import audit_page
+from simswarm.analysis.audit.page import audit_page
 from simswarm.report.viewer import (
     Heading,
     NodeState,
@@ -27,7 +27,7 @@ from simswarm.report.viewer import (
     swarm_page,
 )
 from simswarm.swarm.base.time import MILLISECOND, SECOND
-from tests.experiments.audit.audited import InProcess, audited
+from tests.analysis.audit.audited import InProcess, audited
 
 pytestmark = pytest.mark.slow
 expect.set_options(timeout=60_000)

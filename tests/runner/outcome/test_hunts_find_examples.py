@@ -3,7 +3,7 @@
 import pytest
 
 import simswarm
-from simswarm.experiments.hunt.swarm.target import Swarm
+from simswarm.hunt.swarm.target import Swarm
 from simswarm.runner.outcome.network.tables import TablesAreRight
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock

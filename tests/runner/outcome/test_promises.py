@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 import pytest
 
 import simswarm
-from simswarm.experiments.hunt.mutants.orchestration import with_config
+from simswarm.hunt.mutants.orchestration import with_config
 from simswarm.runner.results.run import Run
 from simswarm.swarm.agent import Agent
 from simswarm.swarm.agent.session import Reporter, Session

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.experiments.hunt.raft.run import NOT_RECOVERABLE
-from simswarm.experiments.hunt.swarm.failures import outcome_of
+from simswarm.hunt.raft.run import NOT_RECOVERABLE
+from simswarm.hunt.swarm.failures import outcome_of
 from simswarm.runner.outcome import checks
 from simswarm.runner.outcome.base import OutcomeCheck
 from simswarm.swarm.base.errors import ScenarioError

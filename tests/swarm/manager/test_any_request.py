@@ -16,7 +16,7 @@ from simswarm.swarm.model.specs import ContainerSpec, ServiceSpec, TaskSpec
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.control import CallFailed, CreateService, Request, Result, ServiceResult
 from tests.swarm.wire.values import members, values
-from tools.doors.bench import Bench
+from tools.components.bench import Bench
 
 
 class Client:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.experiments.hunt.raft.plan import Change, Plan, Transfer
-from simswarm.experiments.hunt.raft.run import HELD, play
+from simswarm.hunt.raft.plan import Change, Plan, Transfer
+from simswarm.hunt.raft.run import HELD, play
 
 
 @pytest.mark.parametrize("pre_vote", [False, True])

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
 
-from simswarm.experiments.executor import Workers
-from simswarm.experiments.hunt.mutants import planted
+from simswarm.hunt.mutants import planted
+from simswarm.runner.executor import Workers
 from tools.benchmarks import alarms
 
 

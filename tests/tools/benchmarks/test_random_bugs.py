@@ -11,7 +11,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from simswarm.experiments.hunt.swarm.failures import Failure, RunOutcome
+from simswarm.hunt.swarm.failures import Failure, RunOutcome
 from simswarm.swarm.base.errors import FailedPrecondition
 from simswarm.swarm.base.trace import record_of
 from tools.benchmarks.random_bugs import measurement, page, trials, visible

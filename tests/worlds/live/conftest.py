@@ -14,7 +14,6 @@ from uuid import uuid4
 import pytest
 
 from simswarm.swarm.base.errors import Unavailable
-from simswarm.worlds.live.hosts.plan import MachineRecord
 
 T = TypeVar("T")
 BUSYBOX = Path("/bin/busybox")
@@ -63,24 +62,6 @@ def engine() -> Iterator[Any]:
         pytest.skip(str(error))
     yield client
     client.close()
-
-
-@pytest.fixture(scope="session")
-def machine(engine: Any) -> MachineRecord:
-    """The local engine, which has the image of hosts."""
-    from simswarm.worlds.live.hosts.choice import find_machines
-    from simswarm.worlds.live.hosts.image import host_image
-    from simswarm.worlds.live.hosts.machine import Machine
-
-    (record,) = find_machines(())
-    try:
-        with Machine(record) as connected:
-            host_image(connected, "bookworm", print)
-    except Unavailable as error:
-        if os.environ.get("SIMSWARM_REQUIRE_ENGINE") == "1":
-            raise
-        pytest.skip(str(error))
-    return record
 
 
 @pytest.fixture(scope="session")

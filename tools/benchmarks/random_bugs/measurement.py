@@ -19,7 +19,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from simswarm.experiments.journal import Journal, locked_folder
+from simswarm.runner.journal import Journal, locked_folder
 from simswarm.swarm.base.errors import FailedPrecondition
 from tools.benchmarks.random_bugs import visible
 from tools.benchmarks.random_bugs.changes import Change, Site, draw, locate, sites_under

@@ -18,8 +18,8 @@ from pathlib import Path
 from types import FrameType
 from typing import Literal
 
-from simswarm.experiments.hunt.swarm.failures import RunOutcome, run_scenario
-from simswarm.experiments.hunt.swarm.target import Swarm
+from simswarm.hunt.swarm.failures import RunOutcome, run_scenario
+from simswarm.hunt.swarm.target import Swarm
 from simswarm.runner.bootstrap import FormationFailed
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock

@@ -17,7 +17,7 @@ Each kind of work needs a cause:
     a timer's message or write     a commit, a command or news from an engine, a moment ago; and
                                    without these no timer fires in a tight loop
 
-Not here: gossip's work; the messages of Raft (`experiments/hunt/raft/`).
+Not here: gossip's work; the messages of Raft (`hunt/raft/`).
 """
 
 from __future__ import annotations

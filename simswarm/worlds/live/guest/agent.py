@@ -18,10 +18,10 @@ from typing import assert_never
 
 import msgspec
 
+from simswarm.files.userfiles import appending
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import Now
-from simswarm.userfiles import appending
 from simswarm.worlds.live.background import spawn
 from simswarm.worlds.live.guest import container, lan, orders, peers
 from simswarm.worlds.live.guest.boot import ENGINE_SOCKET, count_gossip_peers, log_file, log_tail

@@ -18,8 +18,8 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, Self
 
+from simswarm.files.userfiles import appending, make_folder, remove_file
 from simswarm.swarm.base.errors import Unavailable
-from simswarm.userfiles import appending, make_folder, remove_file
 from simswarm.worlds.live.background import spawn
 from simswarm.worlds.live.guest.lan import NAMESPACE
 from simswarm.worlds.live.guest.orders import Program

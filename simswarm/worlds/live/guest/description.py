@@ -6,7 +6,7 @@ import json
 import socket
 from pathlib import Path
 
-from simswarm.userfiles import make_folder, write_file
+from simswarm.files.userfiles import make_folder, write_file
 from simswarm.worlds.live.guest.orders import Describe
 
 ENGINE_CONFIG = Path("/etc/docker/daemon.json")

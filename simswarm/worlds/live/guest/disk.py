@@ -20,8 +20,8 @@ import struct
 from collections.abc import Iterator
 from pathlib import Path
 
+from simswarm.files.userfiles import make_folder
 from simswarm.swarm.base.errors import Unavailable, describe_os_error
-from simswarm.userfiles import make_folder
 from simswarm.worlds.live.guest.boot import DISK, POLL_SECONDS, STATE
 from simswarm.worlds.live.guest.commands import run
 

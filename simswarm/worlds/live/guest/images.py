@@ -12,10 +12,10 @@ import hashlib
 import json
 from collections.abc import Sequence
 
+from simswarm.files.userfiles import write_file
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError, Unavailable
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.image_names import tagged
-from simswarm.userfiles import write_file
 from simswarm.worlds.live.guest import engine_api
 from simswarm.worlds.live.guest.boot import DISK
 from simswarm.worlds.live.guest.commands import run

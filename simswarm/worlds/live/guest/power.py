@@ -14,9 +14,9 @@ import signal
 import socket
 from collections.abc import Callable
 
+from simswarm.files.userfiles import remove_file, write_file
 from simswarm.interpreter import python_command
 from simswarm.swarm.base.errors import Unavailable
-from simswarm.userfiles import remove_file, write_file
 from simswarm.worlds.live.background import spawn
 from simswarm.worlds.live.guest import container, lan
 from simswarm.worlds.live.guest.boot import DISK, STATE, Boot

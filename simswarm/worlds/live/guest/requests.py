@@ -6,7 +6,7 @@
 Invariant: a request that says nothing about the swarm, because this agent was stalled or its
 container has ended, is reported as not measured: neither as a failure nor as a success.
 
-Not here: choosing the entry node, retries and counting (`runner/live/`).
+Not here: choosing the entry node, retries and counting (`live/`).
 """
 
 from __future__ import annotations

@@ -23,9 +23,9 @@ from importlib.util import cache_from_source
 from pathlib import Path, PurePosixPath
 from typing import Literal, get_args
 
+from simswarm.files.userfiles import write_file
 from simswarm.interpreter import python_command
 from simswarm.swarm.base.time import HOUR, MILLISECOND
-from simswarm.userfiles import write_file
 from simswarm.worlds.live.stand_in.role import PROBE_FILE
 
 RUNTIME = Path("/opt/simswarm/stand-in.tar")

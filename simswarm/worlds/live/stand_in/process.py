@@ -20,7 +20,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from simswarm.userfiles import write_file
+from simswarm.files.userfiles import write_file
 from simswarm.worlds.live.background import spawn
 from simswarm.worlds.live.stand_in.calls import UNKNOWN_HOST, Caller
 from simswarm.worlds.live.stand_in.role import (

@@ -28,8 +28,8 @@ from simswarm.swarm.model.specs import (
     TaskSpec,
 )
 from simswarm.swarm.store import Tx, Updated
-from tools.doors import bench
-from tools.doors.bench import START, cluster
+from tools.components import bench
+from tools.components.bench import START, cluster
 
 __all__ = ["START", "Bench", "StatesOnlyRise", "cluster", "node", "service", "spec", "task"]
 

@@ -1,0 +1,337 @@
+"""Planted bugs of disks: what is written when, and how it is read back (group D).
+
+`bug` replaces the functions named under `changes` by the one that it decorates, whose first
+argument is the original. `caught_by` lists invariants; at least one should be violated.
+
+Source: the reports named with each; https://www.usenix.org/conference/osdi14/technical-sessions/
+presentation/pillai; etcd server/storage/wal.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from simswarm.hunt.mutants.patch import Patch, bug, patched_bug
+from simswarm.hunt.raft.nemesis import Nemesis
+from simswarm.hunt.raft.plan import raft_id
+from simswarm.swarm.base import records
+from simswarm.swarm.base.effects import Write, WriteMode
+from simswarm.swarm.base.errors import StorageCorrupt
+from simswarm.swarm.base.records import HEADER, Recovered, recover
+from simswarm.swarm.raft import Entry, HardState, Role, leader
+from simswarm.swarm.raft.log import Log
+from simswarm.swarm.raft.messages import AppendEntriesReply
+from simswarm.swarm.raft.raft import Raft
+from simswarm.swarm.raft.rawnode import RawNode
+from simswarm.swarm.raftmember.consensus import Consensus
+from simswarm.swarm.raftmember.wal import WriteAheadLog
+from simswarm.worlds.sim.driver import Host
+from simswarm.worlds.sim.machine.disk import Disk
+from simswarm.worlds.sim.machine.files import File
+
+EARLY = (
+    "durable index is correct",
+    "durable before acknowledged",
+    "committed entries are durable",
+    "one vote per term",
+)
+UNCHECKED = {"swarm.raft.raft.Raft.check_invariants": lambda *_: None}
+"""Switches Raft's own assertions off, so that the hunt's checks have to find a bug."""
+WRONG_STATES = ("applied entries match the log", "linearizable", "state machine safety")
+
+
+@bug(
+    "D01",
+    "a leader counts itself before its disk",
+    caught_by=EARLY,
+    changes="swarm.raft.leader.append",
+    also={**UNCHECKED, "swarm.raft.leader.on_persisted": lambda _, raft: leader.maybe_commit(raft)},
+    rule="THESIS 10.2.1: a leader counts its own entry once it is durable",
+    report="https://github.com/etcd-io/etcd/issues/14370",
+)
+def _leader_counts_itself_early(original: Any, raft: Raft, *args: Any) -> int:
+    index: int = original(raft, *args)
+    raft.progress[raft.id].match = index
+    return index
+
+
+bug(
+    "D03",
+    "nothing waits for the disk",
+    caught_by=EARLY,
+    changes="swarm.raft.raft.Raft.send_durable",
+    rule="PAPER fig. 2: persistent before responding",
+    report="https://github.com/etcd-io/raft/blob/main/doc.go",
+    rare=True,
+)(lambda _, raft, message: raft.send(message))
+
+
+@bug(
+    "D04",
+    "a late write marks the entries that replaced its own as durable",
+    caught_by=(*EARLY, "state machine safety"),
+    changes="swarm.raft.log.Log._truncate",
+    also=UNCHECKED,
+    rule="a completed write makes only its own entries durable",
+    report="https://github.com/etcd-io/raft/blob/main/testdata/"
+    "async_storage_writes_append_aba_race.txt",
+)
+def _late_write_counts_for_new_entries(original: Any, log: Log, index: int) -> None:
+    under_way = [(write, write.proves) for write in log._writes]
+    original(log, index)
+    for write, proves in under_way:
+        write.proves = proves
+
+
+@bug(
+    "D07",
+    "a restart skips what is committed and not applied",
+    caught_by=WRONG_STATES,
+    changes="swarm.raft.rawnode.RawNode.__init__",
+    rule="PAPER 5.3: lastApplied is volatile, entries are applied in order",
+    report="https://github.com/MartinKalema/horizontal-scaling-convex/issues/145",
+)
+def _restart_skips_what_is_committed(
+    original: Any, node: RawNode, *args: Any, **named: Any
+) -> None:
+    original(node, *args, **named)
+    log = node.raft.log
+    log.applied = log.committed
+
+
+@bug(
+    "D13",
+    "a failed write counts as written",
+    caught_by=EARLY,
+    changes="swarm.raftmember.consensus.Consensus.on_write_error",
+    rule="after a failed fsync the content of the disk is unknown: stop",
+    report="https://www.usenix.org/conference/atc20/presentation/rebello",
+)
+def _failed_write_counts(_: Any, member: Consensus, error: str) -> None:
+    raft = member.raw.raft
+    raft.log.persisted = raft.log.submitted_index
+    if raft.role is Role.LEADER:
+        leader.on_persisted(raft)
+
+
+bug(
+    "R16",
+    "a leader whose own write failed goes on",
+    caught_by=(*EARLY, "no impossible state (StorageCorrupt)", "log matching"),
+    changes="swarm.raftmember.consensus.Consensus.on_write_error",
+    rule="PAPER fig. 2: the log is on stable storage",
+    report="https://github.com/cowsql/raft/pull/101",
+)(lambda original, member, error: member.raw.raft.role is Role.LEADER or original(member, error))
+
+
+bug(
+    "D14",
+    "an acknowledgement doesn't wait for the disk",
+    caught_by=EARLY,
+    changes="swarm.raft.follower._acknowledge",
+    rule="PAPER fig. 2: persistent before responding",
+    rare=True,
+)(lambda _, raft, source, index: raft.send(AppendEntriesReply(raft.term, raft.id, source, index)))
+
+
+def _take_within_log(original: Any, log: Log) -> Any:
+    log.submitted_index = min(log.submitted_index, log.last_index)
+    return original(log)
+
+
+@bug(
+    "D15",
+    "entries that replace others are not written",
+    caught_by=(*EARLY, "log matching", "state machine safety"),
+    changes="swarm.raft.log.Log._truncate",
+    also={**UNCHECKED, "swarm.raft.log.Log.take_unwritten": _take_within_log},
+    rule="a write at an index replaces all stored entries from there on",
+)
+def _replaced_entries_are_not_written(original: Any, log: Log, index: int) -> None:
+    submitted = log.submitted_index
+    original(log, index)
+    log.submitted_index = log.persisted = submitted
+
+
+UNREADABLE = ("no impossible state (StorageCorrupt)",)
+LOST = (
+    "committed entries are durable",
+    "durable before acknowledged",
+    "one vote per term",
+    "terms never decrease",
+    "leader completeness",
+    "state machine safety",
+    "no conflict with committed entries",
+    "durable data is read back",
+    "applied entries match the log",
+    *UNREADABLE,
+)
+
+
+@bug(
+    "D05",
+    "the commit index goes to the disk before its entries",
+    caught_by=(*UNREADABLE, *LOST),
+    changes="swarm.raftmember.wal.WriteAheadLog.append",
+    rule="a commit index on the disk is of entries on the disk",
+    report="https://github.com/qdrant/qdrant/pull/1172",
+)
+def _commit_index_goes_first(
+    original: Any, wal: WriteAheadLog, entries: Sequence[Entry], hard: HardState | None
+) -> None:
+    original(wal, (), hard)
+    original(wal, entries, None)
+
+
+@bug(
+    "D08",
+    "an unreadable record is taken for the end of the log",
+    caught_by=LOST,
+    changes="swarm.raftmember.wal.recover",
+    rule="damage in the middle of a log is refused",
+    report="https://github.com/eBay/NuRaft/issues/185",
+)
+def _damage_ends_the_log(_: Any, contents: bytes, name: str) -> Recovered:
+    try:
+        return recover(contents, name)
+    except StorageCorrupt:
+        good: list[bytes] = []
+        position = len(HEADER)
+        while (payload := records._payload_at(contents, position)) is not None:
+            good.append(payload)
+            position += records._FRAME.size + len(payload)
+        return Recovered(tuple(good), len(contents) - position)
+
+
+@bug(
+    "D09",
+    "a torn tail stops the boot",
+    caught_by=UNREADABLE,
+    changes="swarm.raftmember.wal.recover",
+    rule="an incomplete record at the end of a log is cut off",
+    report="https://github.com/moby/swarmkit/pull/2959",
+)
+def _torn_tail_stops_the_boot(_: Any, contents: bytes, name: str) -> Recovered:
+    found = recover(contents, name)
+    if found.torn_bytes:
+        raise StorageCorrupt(f"{name}: short record")
+    return found
+
+
+@bug(
+    "D11",
+    "a member with an empty disk comes back under its old id",
+    caught_by=LOST,
+    changes="hunt.raft.nemesis.Nemesis._crash",
+    rule="a member id is never used again",
+    report="https://github.com/moby/moby/issues/29180",
+)
+def _empty_disk_comes_back(original: Any, nemesis: Nemesis, *args: object) -> None:
+    before = list(nemesis.lost)
+    original(nemesis, *args)
+    for name in [name for name in nemesis.lost if name not in before]:
+        del nemesis.lost[name]
+
+
+@bug(
+    "M10",
+    "a removed member starts again with an empty disk under its old id",
+    caught_by=LOST,
+    changes="hunt.raft.nemesis.Nemesis.on_step",
+    rule="a removed member needs a new id to join again",
+    report="https://github.com/moby/swarmkit/issues/1991",
+)
+def _removed_member_restarts_empty(original: Any, nemesis: Nemesis, host: Host, *args: Any) -> None:
+    def restart_empty(name: str) -> None:
+        nemesis.operator._removed.pop(raft_id(name), None)
+        nemesis.world.restart(name)
+        nemesis.world.crash(name, "disk")
+        nemesis.world.restart(name)
+
+    before = len(nemesis.removed)
+    original(nemesis, host, *args)
+    if len(nemesis.removed) > before:
+        nemesis._later(nemesis.plan.max_election_timeout, restart_empty, host.name)
+
+
+@patched_bug(
+    "D12",
+    "a new file's name is not synced: a power loss takes the file",
+    caught_by=LOST,
+    changes="worlds.sim.machine.files.File.apply",
+    rule="the directory is synced after a file is created or replaced",
+    report="https://www.usenix.org/conference/osdi14/technical-sessions/presentation/pillai",
+)
+def _new_file_vanishes(patch: Patch) -> None:
+    apply, load, crash = File.apply, Disk.load, Disk.crash
+
+    def remember(file: Any, write: Write) -> None:
+        if not hasattr(file, "before") and (write.mode is not WriteMode.APPEND or not file.exists):
+            file.before = file.exists, file.records.copy(), dict(file.damaged)
+        apply(file, write)
+
+    def forget(disk: Disk) -> dict[str, bytes]:
+        for file in disk._files.values():
+            vars(file).pop("before", None)
+        return load(disk)
+
+    def lose(disk: Disk, lost: Any) -> None:
+        for file in disk._files.values() if lost == "unsynced" else ():
+            before = vars(file).pop("before", None)
+            if before is not None and disk._draws.happens(500_000):
+                file.exists, file.records, file.damaged = before
+                file.pending.clear()
+        crash(disk, lost)
+
+    patch.attribute(File, "apply", remember)
+    patch.attribute(Disk, "load", forget)
+    patch.attribute(Disk, "crash", lose)
+
+
+bug(
+    "D17",
+    "a message waits for the oldest write under way, not for its own",
+    caught_by=LOST,
+    changes="swarm.raftmember.wal.WriteAheadLog.barrier",
+    rule="PAPER fig. 2: persistent before responding",
+)(lambda _, wal: wal.under_way[0].token if wal.under_way else 0)
+
+
+def _trust_header(original: Any, reader: Any, segment: Any, encrypter: Any) -> None:
+    reader._hard = segment.head.hard_state
+    original(reader, segment, encrypter)
+
+
+@bug(
+    "D18",
+    "a new segment forgets term and vote",
+    caught_by=LOST,
+    changes="swarm.raftmember.wal.WriteAheadLog._begin",
+    also={"swarm.raftmember.wal._Reader.take": _trust_header},
+    rule="a segment begins with term and vote, because older segments are deleted",
+    report="https://github.com/etcd-io/etcd/blob/main/server/storage/wal/wal.go",
+)
+def _segment_forgets_the_vote(original: Any, wal: WriteAheadLog, *args: Any, **named: Any) -> Any:
+    hard, wal._hard = wal._hard, None
+    record = original(wal, *args, **named)
+    wal._hard = hard
+    return record
+
+
+bug(
+    "D19",
+    "the first state of a log counts, not the last",
+    caught_by=LOST,
+    changes="swarm.raftmember.wal._Reader._state",
+    rule="PAPER fig. 2: currentTerm and votedFor as they were last written",
+)(lambda original, reader, record: original(reader, record) if reader._hard is None else None)
+
+
+bug(
+    "D20",
+    "entries that were replaced come back after a restart",
+    caught_by=LOST,
+    changes="swarm.raftmember.wal._Reader._place",
+    rule="an entry replaces all stored entries from its index on",
+)(lambda original, reader, entry: original(reader, entry) if entry.index == reader._next else None)

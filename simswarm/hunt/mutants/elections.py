@@ -1,0 +1,437 @@
+"""Planted bugs of elections: votes, timers, and groups without a stable leader (group E).
+
+`bug` replaces the functions named under `changes` by the one that it decorates, whose first
+argument is the original. `caught_by` lists invariants; at least one should be violated.
+`equivalent` explains why a bug can't be detected. PAPER is the Raft paper, THESIS is Ongaro's.
+
+Source: the reports named with each; PAPER 5.2, 5.4.1; THESIS 3.4, 3.6, 9.6.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from simswarm.hunt.mutants.patch import Patch, bug, patched_bug, then_set
+from simswarm.swarm.raft import Entry, Role, candidate, leader, quorum
+from simswarm.swarm.raft.messages import (
+    AppendEntries,
+    AppendEntriesReply,
+    HardState,
+    InstallSnapshot,
+    LeaderHeartbeat,
+    Membership,
+    PreVote,
+    PreVoteReply,
+    RaftMessage,
+    ReadProbe,
+    RequestVote,
+    RequestVoteReply,
+)
+from simswarm.swarm.raft.quorum import VoteResult
+from simswarm.swarm.raft.raft import Raft
+from simswarm.swarm.raft.rawnode import RawNode
+from simswarm.swarm.raft.step import RULES
+from simswarm.swarm.raftmember.wal import WriteAheadLog
+
+ELECTION_RULES = (
+    "members follow the leader they hear",
+    "live leaders keep their followers",
+    "election timeouts start elections",
+    "pre-votes are answered",
+)
+NO_LEADER_ELECTED = ("a leader is elected", "progress", "members catch up", *ELECTION_RULES)
+UNSTABLE_LEADER = (
+    "a stable leader",
+    "progress",
+    "a leader is elected",
+    "members catch up",
+    *ELECTION_RULES,
+)
+
+
+def _refuse_vote(raft: Raft, message: RequestVote) -> None:
+    raft.send_durable(RequestVoteReply(raft.term, raft.id, message.source, False))
+
+
+@bug(
+    "E10",
+    "granting a pre-vote restarts the election timeout",
+    caught_by=NO_LEADER_ELECTED,
+    changes="swarm.raft.candidate.on_pre_vote",
+    rule="only a granted vote or a message from the leader resets the timer",
+    report="https://github.com/hashicorp/raft/pull/609",
+)
+def _pre_vote_resets_timer(original: Any, raft: Raft, message: PreVote) -> None:
+    before = len(raft.messages)
+    original(raft, message)
+    for out in raft.messages[before:]:
+        if isinstance(out.message, PreVoteReply) and out.message.granted:
+            raft.election_elapsed = 0
+
+
+bug(
+    "E12",
+    "a pre-vote request of a lower term gets no answer",
+    caught_by=NO_LEADER_ELECTED,
+    changes="swarm.raft.step._on_smaller_term",
+    rule="a pre-vote request of a lower term is rejected with the present term",
+    report="https://github.com/etcd-io/etcd/issues/8243",
+)(lambda original, raft, message: None if isinstance(message, PreVote) else original(raft, message))
+
+
+@bug(
+    "E13",
+    "an old leader doesn't learn of a higher term",
+    caught_by=("members catch up", "progress", "a leader is elected"),
+    changes="swarm.raft.step._on_smaller_term",
+    rule="with leader stickiness, a member in a higher term must answer the leader",
+    report="https://github.com/etcd-io/raft/blob/main/raft.go",
+)
+def _old_leader_is_not_told(original: Any, raft: Raft, message: RaftMessage) -> None:
+    before = len(raft.messages)
+    original(raft, message)
+    kept = [
+        out for out in raft.messages[before:] if not isinstance(out.message, AppendEntriesReply)
+    ]
+    raft.messages[before:] = kept
+
+
+bug(
+    "E14",
+    "followers of a live leader vote",
+    caught_by=(*UNSTABLE_LEADER, "a lease is exclusive"),
+    changes="swarm.raft.raft.Raft.in_lease",
+    rule="PAPER section 6; THESIS 4.2.3",
+    report="https://github.com/etcd-io/etcd/issues/14893",
+)(lambda *_: False)
+
+
+@bug(
+    "E16",
+    "election timeouts are not random",
+    caught_by=NO_LEADER_ELECTED,
+    changes="swarm.raft.raft.Raft._reset",
+    rule="PAPER 5.2: randomized election timeouts",
+    report="https://github.com/rethinkdb/rethinkdb/issues/6038",
+)
+def _election_timeout_is_constant(original: Any, raft: Raft, term: int) -> None:
+    original(raft, term)
+    raft.election_timeout = raft.config.election_ticks
+
+
+@bug(
+    "E18",
+    "a member that doesn't know yet that it is a voter refuses its vote",
+    caught_by=NO_LEADER_ELECTED,
+    changes="swarm.raft.follower.on_vote_request, swarm.raft.candidate.on_pre_vote",
+    rule="members vote whatever they know of the membership",
+    report="https://github.com/etcd-io/raft/blob/main/testdata/campaign_learner_must_vote.txt",
+)
+def _learner_refuses(original: Any, raft: Raft, message: RequestVote | PreVote) -> None:
+    if raft.is_voter:
+        original(raft, message)
+    elif isinstance(message, RequestVote):
+        _refuse_vote(raft, message)
+    else:
+        raft.send(PreVoteReply(raft.term, raft.id, message.source, False))
+
+
+bug(
+    "E20",
+    "a leader that is told to campaign does so",
+    caught_by=("no impossible state (AssertionError)", *NO_LEADER_ELECTED),
+    changes="swarm.raft.rawnode.RawNode.campaign",
+    rule="PAPER fig. 2: followers start elections",
+    report="https://github.com/databendlabs/openraft/pull/1839",
+)(lambda _, node: candidate.campaign(node.raft))
+
+
+bug(
+    "E21",
+    "the same candidate asking again is refused",
+    caught_by=NO_LEADER_ELECTED,
+    changes="swarm.raft.follower.on_vote_request",
+    rule="PAPER fig. 2: votedFor is null or candidateId",
+    report="https://github.com/ktoso/akka-raft/issues/29",
+    equivalent="a candidate of ours asks each voter once a term: there is no second request to "
+    "refuse. What the network doubles is refused after the grant, and a candidate counts a "
+    "voter's first answer; a refusal that overtakes its grant costs one candidacy, after which "
+    "time-outs are drawn again",
+)(lambda original, raft, message: (_refuse_vote if raft.vote else original)(raft, message))
+
+
+bug(
+    "E29",
+    "a leader without contact to a majority goes on",
+    caught_by=("progress", "a leader is elected", "members catch up"),
+    changes="swarm.raft.leader._hears_quorum",
+    rule="THESIS 6.2: CheckQuorum",
+    report="https://blog.cloudflare.com/a-byzantine-failure-in-the-real-world/",
+)(lambda *_: True)
+
+
+@patched_bug(
+    "E30",
+    "a candidate ignores the leader of its term",
+    caught_by=UNSTABLE_LEADER,
+    changes="raft.step.RULES[CANDIDATE]",
+    rule="PAPER 5.2: a candidate that hears a leader of its term follows",
+)
+def _candidate_does_not_listen(patch: Patch) -> None:
+    for kind in (AppendEntries, LeaderHeartbeat, InstallSnapshot, ReadProbe):
+        patch.item(RULES[Role.CANDIDATE], kind, lambda *_: None)
+
+
+bug(
+    "E31",
+    "pre-votes are granted against a live leader",
+    caught_by=UNSTABLE_LEADER,
+    changes="swarm.raft.candidate._hears_a_leader",
+    rule="THESIS 9.6: no pre-vote within an election timeout of the leader's last message",
+)(lambda *_: False)
+
+
+bug(
+    "E32",
+    "refusing a vote restarts the election timeout",
+    caught_by=NO_LEADER_ELECTED,
+    changes="swarm.raft.follower.on_vote_request",
+    rule="PAPER fig. 2: granting a vote resets the timer, refusing doesn't",
+)(then_set(election_elapsed=0))
+
+
+@bug(
+    "E33",
+    "a vote of an earlier term binds in later ones",
+    caught_by=(*NO_LEADER_ELECTED, "no impossible state (AssertionError)"),
+    changes="swarm.raft.raft.Raft._reset",
+    rule="PAPER fig. 2: a new term begins without a vote",
+)
+def _vote_binds_for_ever(original: Any, raft: Raft, term: int) -> None:
+    vote = raft.vote
+    original(raft, term)
+    raft.vote = vote
+
+
+UNSAFE_VOTES = (
+    "one vote per term",
+    "durable before acknowledged",
+    "election safety",
+    "leader completeness",
+    "elected by a majority",
+    "no impossible state (AssertionError)",
+)
+WRONG_LEADERS = ("leader completeness", "state machine safety", "committed entries are durable")
+WRONG_MAJORITY = ("elected by a majority", "election safety", "committed entries are durable")
+
+
+@bug(
+    "E01",
+    "a vote is not stored",
+    caught_by=UNSAFE_VOTES,
+    changes="swarm.raft.rawnode.RawNode._take_hard_state",
+    rule="PAPER fig. 2: votedFor is persistent",
+    report="https://github.com/seaweedfs/raft/pull/9",
+    rare=True,
+)
+def _vote_is_not_stored(original: Any, node: RawNode, *args: Any) -> HardState | None:
+    state = original(node, *args)
+    return HardState(state.term, 0, state.commit) if state else None
+
+
+@bug(
+    "E02",
+    "vote and term are two writes, the vote first",
+    caught_by=UNSAFE_VOTES,
+    changes="swarm.raftmember.wal.WriteAheadLog.append",
+    rule="term and vote are one record",
+    report="https://github.com/hashicorp/raft/issues/661",
+)
+def _vote_and_term_are_two_writes(
+    original: Any, wal: WriteAheadLog, entries: Sequence[Entry], hard: HardState | None
+) -> None:
+    before = wal._hard
+    if hard is not None and before is not None and hard.term > before.term and hard.vote:
+        original(wal, (), HardState(before.term, hard.vote, before.commit))
+    original(wal, entries, hard)
+
+
+bug(
+    "E04",
+    "stepping down within a term forgets the vote",
+    caught_by=UNSAFE_VOTES,
+    changes="swarm.raft.raft.Raft.become_follower",
+    rule="PAPER 5.2: one vote a term",
+    report="https://github.com/ktoso/akka-raft/issues/56",
+    rare=True,
+)(then_set(vote=0))
+
+
+@bug(
+    "E05",
+    "replies are counted, not voters",
+    caught_by=(*WRONG_MAJORITY, "a leader is elected"),
+    changes="swarm.raft.raft.Raft.record_vote",
+    rule="PAPER 5.2: votes from a majority of servers",
+    report="https://github.com/ktoso/akka-raft/issues/45",
+)
+def _replies_are_counted(_: Any, raft: Raft, voter: int, granted: bool) -> VoteResult:
+    raft.votes[voter + 1000 * len(raft.votes)] = granted
+    yes = sum(raft.votes.values())
+    return quorum.vote_result(yes, len(raft.votes) - yes, len(raft.membership.voters))
+
+
+@bug(
+    "E06",
+    "grants of earlier terms are counted",
+    caught_by=WRONG_MAJORITY,
+    changes="swarm.raft.step._on_smaller_term",
+    rule="PAPER 5.1: stale terms are rejected",
+    report="https://github.com/ktoso/akka-raft/issues/45",
+)
+def _old_grants_are_counted(original: Any, raft: Raft, message: RaftMessage) -> None:
+    if isinstance(message, RequestVoteReply) and raft.role is Role.CANDIDATE:
+        candidate.on_vote_reply(raft, message)
+    else:
+        original(raft, message)
+
+
+bug(
+    "E08",
+    "asking for pre-votes clears the vote",
+    caught_by=UNSAFE_VOTES,
+    changes="swarm.raft.raft.Raft.become_precandidate",
+    rule="THESIS 9.6: a pre-vote changes no state",
+    report="https://github.com/canonical/raft/issues/196",
+    rare=True,
+)(then_set(vote=0))
+
+
+@patched_bug(
+    "E09",
+    "pre-votes that come late count as votes",
+    caught_by=WRONG_MAJORITY,
+    changes="raft.step.RULES[CANDIDATE]",
+    rule="THESIS 9.6: a pre-vote isn't a vote",
+    report="https://github.com/canonical/raft/issues/196",
+)
+def _pre_votes_count_as_votes(patch: Patch) -> None:
+    def mutant(raft: Raft, message: PreVoteReply) -> None:
+        if raft.record_vote(message.source, message.granted) is VoteResult.WON:
+            leader.start_leadership(raft)
+
+    patch.item(RULES[Role.CANDIDATE], PreVoteReply, mutant)
+
+
+def _count_all_votes(_: Any, votes: Mapping[int, bool], voters: tuple[int, ...]) -> VoteResult:
+    yes = sum(votes.values())
+    return quorum.vote_result(yes, min(len(votes) - yes, len(voters)), len(voters))
+
+
+@bug(
+    "E17",
+    "learners are asked for votes, and counted",
+    caught_by=WRONG_MAJORITY,
+    changes="swarm.raft.raft.Raft.adopt",
+    also={"swarm.raft.quorum._tally": _count_all_votes},
+    rule="THESIS 4.2.1: non-voting members don't vote",
+    report="https://github.com/etcd-io/etcd/pull/10864",
+)
+def _everybody_votes(original: Any, raft: Raft, membership: Membership) -> None:
+    original(raft, membership)
+    raft.voter_peers = raft.peers
+
+
+bug(
+    "E22",
+    "any log is up to date",
+    caught_by=WRONG_LEADERS,
+    changes="swarm.raft.log.Log.is_up_to_date",
+    rule="PAPER 5.4.1",
+    rare=True,
+)(lambda *_: True)
+
+
+bug(
+    "E23",
+    "the longer log wins, whatever its terms",
+    caught_by=WRONG_LEADERS,
+    changes="swarm.raft.log.Log.is_up_to_date",
+    rule="PAPER 5.4.1: the later term, then the longer log",
+)(lambda _, log, index, term: index >= log.last_index)
+
+
+@bug(
+    "E24",
+    "a second vote in a term",
+    caught_by=UNSAFE_VOTES,
+    changes="swarm.raft.follower.on_vote_request",
+    rule="PAPER 5.2: one vote a term, first come first served",
+    rare=True,
+)
+def _second_vote_in_a_term(original: Any, raft: Raft, message: RequestVote) -> None:
+    if raft.role is Role.FOLLOWER:
+        raft.vote = 0
+    original(raft, message)
+
+
+@bug(
+    "E25",
+    "a candidate that starts another election keeps its term",
+    caught_by=UNSAFE_VOTES,
+    changes="swarm.raft.raft.Raft.become_candidate",
+    rule="PAPER 5.2: a candidate increments its term",
+)
+def _term_stays(original: Any, raft: Raft) -> None:
+    original(raft)
+    if raft.term > 1:
+        raft.term -= 1
+
+
+@bug(
+    "E26",
+    "a candidate's own vote isn't durable when it asks for others",
+    caught_by=UNSAFE_VOTES,
+    changes="swarm.raft.raft.Raft.send_durable",
+    rule="PAPER fig. 2: persistent state before RPCs",
+)
+def _own_vote_is_not_waited_for(original: Any, raft: Raft, message: RaftMessage) -> None:
+    if isinstance(message, RequestVote):
+        raft.send(message)
+    else:
+        original(raft, message)
+
+
+@bug(
+    "E27",
+    "a candidate votes for another one too",
+    caught_by=UNSAFE_VOTES,
+    changes="swarm.raft.follower.on_vote_request",
+    rule="PAPER 5.2: a candidate votes for itself",
+)
+def _candidate_votes_for_another(original: Any, raft: Raft, message: RequestVote) -> None:
+    if raft.role is Role.CANDIDATE:
+        raft.vote = 0
+    original(raft, message)
+
+
+@bug(
+    "E28",
+    "refusals count as votes",
+    caught_by=WRONG_MAJORITY,
+    changes="swarm.raft.candidate.on_vote_reply",
+    rule="PAPER 5.2: votes granted",
+)
+def _refusals_count(_: Any, raft: Raft, message: RequestVoteReply) -> None:
+    if raft.record_vote(message.source, True) is VoteResult.WON:
+        leader.start_leadership(raft)
+
+
+bug(
+    "R07",
+    "half of an even number is a majority",
+    caught_by=WRONG_MAJORITY,
+    changes="swarm.raft.quorum.majority",
+    rule="PAPER 5.2: more than half",
+)(lambda _, voters: max(1, voters // 2))

@@ -1,0 +1,341 @@
+"""Planted bugs in Raft's log replication, commit rules and flow control (group R).
+
+`bug` replaces the functions named under `changes` by the one that it decorates, whose first
+argument is the original. `caught_by` lists invariants; at least one should be violated.
+`equivalent` explains why a bug can't be detected. PAPER is the Raft paper (Ongaro and Ousterhout).
+
+Source: the reports named with each; PAPER 5.3, 5.4, figures 2 and 8; etcd-io/raft tracker/.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from simswarm.hunt.mutants.patch import bug
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.raft import Role, leader, quorum
+from simswarm.swarm.raft.log import Log
+from simswarm.swarm.raft.messages import (
+    AppendEntries,
+    AppendEntriesReply,
+    Entry,
+    LeaderHeartbeat,
+    LeaderHeartbeatReply,
+    RaftMessage,
+)
+from simswarm.swarm.raft.progress import Progress
+from simswarm.swarm.raft.raft import Raft
+from simswarm.swarm.raft.step import RULES
+
+STALLED = ("members catch up", "progress", "a leader is elected", "no follower is stuck")
+"""The liveness invariants that stalled replication violates."""
+ASSERTION_FAILS = ("no impossible state (AssertionError)",)
+
+
+@bug(
+    "R05",
+    "stale rejections move a follower's progress back",
+    caught_by=(*ASSERTION_FAILS, *STALLED),
+    changes="swarm.raft.leader._on_rejection",
+    rule="a stale rejection changes nothing",
+    report="https://github.com/etcd-io/etcd/pull/1207",
+)
+def _any_rejection_counts(
+    _: Any, raft: Raft, message: AppendEntriesReply, progress: Progress
+) -> None:
+    progress.next = min(message.hint_index, raft.log.last_index) + 1
+
+
+bug(
+    "R08",
+    "no empty entry at the start of a term",
+    caught_by=STALLED,
+    changes="swarm.raft.leader.start_leadership",
+    rule="PAPER section 8: a no-op at the start of a term",
+    report="https://github.com/RedisLabs/redisraft/pull/22",
+)(lambda _, raft: raft.become_leader())
+
+
+bug(
+    "R09",
+    "no probe is sent while the window is full",
+    caught_by=STALLED,
+    changes="swarm.raft.leader._send_append",
+    rule="a full window still probes at each heartbeat's answer",
+    report="https://github.com/etcd-io/etcd/pull/7042",
+)(
+    lambda original, raft, peer, progress: (
+        not progress.is_full() and bool(original(raft, peer, progress))
+    )
+)
+
+
+@bug(
+    "R13",
+    "an append without entries names the wrong previous one",
+    caught_by=STALLED,
+    changes="swarm.raft.leader._send_append",
+    rule="PAPER fig. 2: prevLogIndex precedes the new entries",
+    report="https://github.com/mofa-org/mofa/issues/1126",
+    equivalent="nothing of ours rests on such an append being taken: heartbeats have no previous "
+    "entry and repeat the commit index, and the probe of a full window does its work by being "
+    "refused or answered alike. Its refusal names an index the leader doesn't have, and is dropped",
+)
+def _empty_append_is_refused(original: Any, raft: Raft, peer: int, progress: Progress) -> bool:
+    log = raft.log
+    if progress.paused or progress.next <= log.last_index:
+        return bool(original(raft, peer, progress))
+    raft.send(AppendEntries(raft.term, raft.id, peer, progress.next, raft.term, log.committed))
+    progress.sent_commit = log.committed
+    return True
+
+
+@bug(
+    "R15",
+    "after a rejection the leader goes back one entry",
+    caught_by=("few probes per term", *STALLED),
+    changes="swarm.raft.leader._on_rejection",
+    rule="PAPER 5.3, end: one probe a term, not one an entry",
+    report="https://github.com/etcd-io/raft/blob/main/raft.go",
+)
+def _one_entry_at_a_time(
+    _: Any, raft: Raft, message: AppendEntriesReply, progress: Progress
+) -> None:
+    if progress.on_rejected(message.index, message.index - 1):
+        leader._send_append(raft, message.source, progress)
+
+
+bug(
+    "R18",
+    "rejections are ignored",
+    caught_by=STALLED,
+    changes="swarm.raft.leader._on_rejection",
+    rule="PAPER fig. 2: on inconsistency decrement nextIndex and retry",
+)(lambda *_: None)
+
+
+@bug(
+    "R19",
+    "heartbeat answers renew nothing",
+    caught_by=STALLED,
+    changes="swarm.raft.leader.on_heartbeat_reply",
+    rule="PAPER 5.3: retries indefinitely",
+)
+def _heartbeat_answer_renews_nothing(_: Any, raft: Raft, message: LeaderHeartbeatReply) -> None:
+    raft.progress[message.source].heard = raft.ticks
+
+
+@bug(
+    "R24",
+    "heartbeats carry no commit index",
+    caught_by=STALLED,
+    changes="swarm.raft.leader._send_heartbeats",
+    rule="PAPER fig. 2: leaderCommit in heartbeats too",
+)
+def _heartbeat_without_commit(_: Any, raft: Raft) -> None:
+    for peer in raft.peers:
+        raft.send(LeaderHeartbeat(raft.term, raft.id, peer, 0))
+
+
+WRONG_LOGS = (
+    "log matching",
+    "leader completeness",
+    "state machine safety",
+    "committed entries are durable",
+    "durable index is correct",
+    "durable before acknowledged",
+    "no conflict with committed entries",
+    "entries come from leaders",
+    "only elected leaders are followed",
+    "follower progress is correct",
+)
+WRONG_COMMITS = (
+    "committed entries are durable",
+    "commits need a current-term entry",
+    "state machine safety",
+    "leader completeness",
+)
+
+
+@bug(
+    "R01",
+    "a stale append truncates",
+    caught_by=(*WRONG_LOGS, *ASSERTION_FAILS),
+    changes="swarm.raft.log.Log.merge",
+    rule="PAPER fig. 2, AppendEntries 3: only an entry that conflicts",
+    report="https://github.com/ktoso/akka-raft/issues/66",
+    rare=True,
+)
+def _stale_append_truncates(original: Any, log: Log, entries: Sequence[Entry]) -> None:
+    if entries and log.committed < entries[0].index <= log.last_index:
+        log._truncate(entries[0].index)
+    original(log, entries)
+
+
+@bug(
+    "R02",
+    "the previous entry is not compared",
+    caught_by=WRONG_LOGS,
+    changes="swarm.raft.follower.on_append",
+    rule="PAPER fig. 2, AppendEntries 2",
+)
+def _previous_is_not_compared(original: Any, raft: Raft, message: AppendEntries) -> None:
+    term = raft.log.term_at(message.previous_index)
+    if term is not None:
+        message = replace(message, previous_term=term)
+    original(raft, message)
+
+
+@bug(
+    "R03",
+    "a follower commits up to its own last entry",
+    caught_by=WRONG_LOGS,
+    changes="swarm.raft.follower.on_append",
+    rule="PAPER fig. 2, AppendEntries 5: the last new entry",
+    report="https://github.com/atomix/copycat/issues/265",
+    equivalent="it needs a matching append behind whose entries another leader's are left. The "
+    "first append of a leader that matches begins exactly where the logs part: the hint on a "
+    "rejection skips only what can't match, on both sides, and stale rejections count for "
+    "nothing. It brings the entry that stands there in the leader's log (its no-op at least), "
+    "and what differs goes. After it, all that the follower holds is this leader's",
+)
+def _commit_to_own_last(original: Any, raft: Raft, message: AppendEntries) -> None:
+    original(raft, message)
+    log = raft.log
+    if log.term_at(message.previous_index) == message.previous_term:
+        log.commit_to(min(message.commit, log.last_index))
+
+
+@bug(
+    "R04",
+    "an acknowledgement names the own last entry",
+    caught_by=WRONG_LOGS,
+    changes="swarm.raft.follower._acknowledge",
+    rule="a success covers the entries of this message",
+    report="https://github.com/microsoft/CCF/pull/6001",
+    equivalent="as R03: what lies beyond an append that matches is this leader's. What an old "
+    "message or an old snapshot is answered with (the commit index) comes after such an append, "
+    "because a leader's first one stands at or above everything that is committed",
+)
+def _acknowledge_own_last(_: Any, raft: Raft, source: int, index: int) -> None:
+    raft.send_durable(AppendEntriesReply(raft.term, raft.id, source, raft.log.last_index))
+
+
+@bug(
+    "R06",
+    "entries of earlier terms are committed by counting",
+    caught_by=WRONG_COMMITS,
+    changes="swarm.raft.leader.maybe_commit",
+    rule="PAPER 5.4.2, fig. 8",
+    report="https://github.com/etcd-io/raft/blob/main/log.go",
+    rare=True,
+)
+def _old_terms_are_counted(_: Any, raft: Raft) -> None:
+    index = quorum.committed_index([progress.match for progress in raft.voting])
+    if raft.outgoing_voting:
+        index = min(
+            index, quorum.committed_index([progress.match for progress in raft.outgoing_voting])
+        )
+    if raft.log.commit_to(index):
+        raft.append_due = True
+
+
+@bug(
+    "R11",
+    "entries that are cut off stay where they were",
+    caught_by=(*WRONG_LOGS, *ASSERTION_FAILS, "members catch up", "progress"),
+    changes="swarm.raft.log.Log._truncate",
+    rule="cached indexes are truncated with the log",
+    report="https://github.com/cockroachdb/cockroach/pull/63475",
+)
+def _cut_entries_stay(_: Any, log: Log, index: int) -> None:
+    kept = log.last_index = index - 1
+    log.submitted_index = min(log.submitted_index, kept)
+    log.persisted = min(log.persisted, kept)
+    for write in log._writes:
+        write.proves = min(write.proves, kept)
+
+
+@bug(
+    "R12",
+    "heartbeats carry the leader's commit index, even beyond the follower's match",
+    caught_by=("no conflict with committed entries", "state machine safety", *ASSERTION_FAILS),
+    changes="swarm.raft.leader._send_heartbeats",
+    rule="a heartbeat's commit index is at most the follower's match index",
+    report="https://github.com/etcd-io/etcd/issues/13509",
+)
+def _heartbeat_with_uncapped_commit(_: Any, raft: Raft) -> None:
+    for peer in raft.peers:
+        raft.send(LeaderHeartbeat(raft.term, raft.id, peer, raft.log.committed))
+
+
+@bug(
+    "R17",
+    "a conflicting entry stays",
+    caught_by=WRONG_LOGS,
+    changes="swarm.raft.log.Log.merge",
+    rule="PAPER fig. 2, AppendEntries 3: delete what conflicts",
+)
+def _conflict_stays(original: Any, log: Log, entries: Sequence[Entry]) -> None:
+    original(log, [entry for entry in entries if entry.index > log.last_index])
+
+
+@bug(
+    "R20",
+    "one acknowledgement commits",
+    caught_by=WRONG_COMMITS,
+    changes="swarm.raft.leader.maybe_commit",
+    rule="PAPER 5.3: a majority",
+    rare=True,
+)
+def _one_acknowledgement_commits(_: Any, raft: Raft) -> None:
+    index = max(progress.match for progress in raft.progress.values())
+    if index > raft.log.committed and raft.log.term_at(index) == raft.term:
+        raft.log.commit_to(index)
+        raft.append_due = True
+
+
+@bug(
+    "R21",
+    "appends of earlier terms are taken",
+    caught_by=(*WRONG_LOGS, *ASSERTION_FAILS),
+    changes="swarm.raft.step._on_smaller_term",
+    rule="PAPER fig. 2, AppendEntries 1",
+)
+def _old_appends_are_taken(original: Any, raft: Raft, message: RaftMessage) -> None:
+    rule = RULES[raft.role].get(type(message))
+    if isinstance(message, AppendEntries) and rule is not None:
+        rule(raft, message)
+    else:
+        original(raft, message)
+
+
+@bug(
+    "R22",
+    "acknowledgements of earlier terms are counted",
+    caught_by=(*WRONG_COMMITS, *WRONG_LOGS, *ASSERTION_FAILS),
+    changes="swarm.raft.step._on_smaller_term",
+    rule="PAPER 5.1: stale terms are rejected",
+    report="https://github.com/etcd-io/raft/blob/main/testdata/"
+    "async_storage_writes_append_aba_race.txt",
+)
+def _old_acknowledgements_count(original: Any, raft: Raft, message: RaftMessage) -> None:
+    if isinstance(message, AppendEntriesReply) and raft.role is Role.LEADER:
+        if message.source in raft.progress:
+            leader.on_append_reply(raft, message)
+    else:
+        original(raft, message)
+
+
+@bug(
+    "R23",
+    "sent entries count as replicated",
+    caught_by=(*WRONG_COMMITS, *ASSERTION_FAILS),
+    changes="swarm.raft.progress.Progress.on_sent",
+    rule="PAPER fig. 2: matchIndex is known to be replicated",
+)
+def _sent_counts_as_held(original: Any, progress: Progress, entries: int) -> None:
+    original(progress, entries)
+    if entries and progress.inflight:
+        progress.on_acknowledged(progress.inflight[-1])

@@ -1,0 +1,402 @@
+"""Draws fault plans by swarm testing: each plan has a random subset of the kinds of fault.
+
+    the profile: all kinds of fault, or those that test one mechanism (elections, snapshots, …)
+      └─> the kinds of fault in this plan, and the features of its members
+        └─> the number of faults of each kind
+          └─> the time, target, duration and severity of each fault
+
+A subset finds bugs that a mixture of all kinds hides, because one fault often undoes the effect
+of another (Groce et al., Swarm Testing, 2012). The random numbers come from a seed or from
+hypothesis. The lowest number always means the harmless choice (no fault, three members, a perfect
+network), so that hypothesis shrinks towards a run without faults (`lab/strategies.py`).
+
+Invariants:
+    I1. Every plan drawn is valid.
+    I2. A majority of the members keep their disks, except in one plan of eight: there the verdict
+        may be `not recoverable`, which is not a violation.
+
+Source: FoundationDB (random subsets of faults), TigerBeetle (random options in each run).
+Not here: shrinking of failing plans (`shrinker.py`), the kinds of fault (`fault_generators.py`).
+"""
+
+from __future__ import annotations
+
+from operator import attrgetter
+from typing import Any, NamedTuple
+
+from simswarm.hunt.raft.chooser import Draw, PlanChooser
+from simswarm.hunt.raft.fault_generators import KINDS
+from simswarm.hunt.raft.plan import (
+    NETWORKS,
+    OUTSIDES,
+    Campaign,
+    Change,
+    Corrupt,
+    Crash,
+    Fault,
+    Plan,
+)
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.values import replace
+
+PROCESS = ("crash", "crash_on_event", "effect", "power_loss", "crash_loop", "pause", "pause_all")
+SLOWNESS = ("slow", "late")
+NETWORK = (
+    "partition",
+    "isolate",
+    "link",
+    "weather",
+    "filter",
+    "clog",
+    "swizzle",
+    "reset",
+    "replay",
+)
+DISK = ("disk", "wipe", "corrupt")
+RAFT = ("churn", "campaign", "split_vote", "crash_vote", "transfer")
+MESSAGE_FAULTS = ("link", "weather", "filter", "replay", "clog")
+FEATURES = (
+    "snapshots",
+    "segments",
+    "encrypted",
+    "reads",
+    "leases",
+    "sessions",
+    "values",
+    "limits",
+    "toggles",
+    "members",
+)
+"""Optional features of the members, their clients and the group."""
+
+
+class Profile(NamedTuple):
+    """The kinds of fault and features that a plan may have."""
+
+    kinds: tuple[str, ...]
+    features: tuple[str, ...] = FEATURES
+    always: tuple[str, ...] = ()
+    """Kinds and features that every plan has."""
+    uniform: bool = False
+    """Every plan has one fault of each kind."""
+    families: tuple[str, ...] = ()
+    """Names of narrower profiles; most plans use one of them in place of this one."""
+    clients: tuple[int, ...] = (2, 1, 3, 2, 6, 3, 1, 0)
+    """Numbers of clients to choose from, each equally likely."""
+    is_own_raft: bool = True
+    """True if the members run simswarm's own Raft, which can start an election on request."""
+
+
+LEADER_AND_MEMBER_FAULTS = ("rotate", "members", "stale_leader", "laggard", "comeback", "burst")
+ALL = (*PROCESS, *SLOWNESS, *NETWORK, *DISK, "clock", *RAFT, *LEADER_AND_MEMBER_FAULTS)
+PROFILES: dict[str, Profile] = {
+    "swarm": Profile(
+        ALL,
+        families=(
+            *("elections", "replication", "disk", "snapshots", "membership", "reads", "leases"),
+            *("snapshots", "leases"),
+        ),
+    ),
+    "uniform": Profile(ALL, uniform=True),
+    "elections": Profile(
+        (
+            *RAFT,
+            "burst",
+            "comeback",
+            "crash_on_event",
+            "effect",
+            "crash",
+            "pause_all",
+            "isolate",
+            "filter",
+            "replay",
+            "link",
+        ),
+        ("toggles",),
+    ),
+    "replication": Profile(
+        (
+            *(*MESSAGE_FAULTS, "churn", "laggard", "comeback", "burst"),
+            *("crash_on_event", "isolate", "crash", "reset", "disk"),
+        ),
+        ("limits", "values"),
+    ),
+    "disk": Profile(
+        (
+            *DISK,
+            "crash_on_event",
+            "effect",
+            "power_loss",
+            "crash",
+            "churn",
+            "laggard",
+            "burst",
+            "rotate",
+        ),
+        ("segments", "encrypted", "snapshots", "values"),
+        ("segments",),
+    ),
+    "snapshots": Profile(
+        (
+            *MESSAGE_FAULTS,
+            *PROCESS,
+            "churn",
+            "laggard",
+            "comeback",
+            "burst",
+            "isolate",
+            "disk",
+            "members",
+        ),
+        ("snapshots", "segments", "encrypted", "sessions", "values", "limits", "members"),
+        ("snapshots",),
+    ),
+    "membership": Profile(
+        (
+            *(*PROCESS, "partition", "isolate", "filter", "replay"),
+            *("churn", "comeback", "transfer", "members"),
+        ),
+        ("members", "snapshots", "reads"),
+        ("members",),
+    ),
+    "reads": Profile(
+        (
+            *RAFT,
+            *MESSAGE_FAULTS,
+            *("pause", "pause_all", "isolate", "partition", "crash", "members", "stale_leader"),
+            "disk",
+        ),
+        ("reads", "leases", "members", "snapshots"),
+        ("reads",),
+    ),
+    "leases": Profile(
+        (
+            *("stale_leader", "pause", "clock", "late", "replay", "transfer"),
+            *("crash", "disk", "members"),
+        ),
+        ("reads", "leases", "members"),
+        ("reads", "leases", "stale_leader"),
+    ),
+    "clocks": Profile(
+        ("clock", "late", "slow", "pause", "pause_all", "isolate", "churn", "stale_leader"),
+        ("reads", "leases", "sessions"),
+        ("reads", "clock"),
+    ),
+    "transfer": Profile(
+        ("transfer", "isolate", "filter", "crash", "members", "link"),
+        ("reads", "leases", "members", "snapshots"),
+        ("transfer",),
+    ),
+    "process": Profile((*PROCESS, *SLOWNESS, "churn")),
+    "network": Profile((*NETWORK, "churn")),
+    "clock": Profile(("clock", "pause", "isolate"), ("reads", "leases", "sessions")),
+    "churn": Profile(("churn", "crash_on_event", "link")),
+    "basic": Profile(
+        (
+            *(
+                "crash",
+                "crash_on_event",
+                "power_loss",
+                "pause",
+                "partition",
+                "isolate",
+                "link",
+                "weather",
+            ),
+            *("disk", "wipe", "clock", "churn"),
+        ),
+        (),
+        # without clients all logs are equal, so that any candidate may win: this finds bugs in
+        # elections four times as often
+        clients=(2, 1, 3, 0),
+        is_own_raft=False,
+    ),
+    "calm": Profile((), ()),
+}
+"""By name. `basic` is for other implementations of Raft: it needs no optional features."""
+
+BITS = 12
+"""Number of random booleans that `_Booleans` gets from one draw."""
+MOST_FAULTS = 40
+PROFILE_WEIGHT = 3
+"""A profile with families is used itself three times as often as one of its families."""
+LEASE_TICKS, LEASE_TICK = 7, 20
+"""Ticks per election timeout, and milliseconds per tick, of members that read by lease."""
+FREQUENT = ("rotate", "transfer", "stale_leader", "laggard", "comeback")
+"""Kinds that are included in half of the plans; others are rarer."""
+MULTI_STEP = (*FREQUENT, "churn", "split_vote", "crash_vote", "members", "burst")
+"""Kinds that consist of several steps."""
+
+
+class _Booleans:
+    """Random booleans, of which one draw gives several."""
+
+    def __init__(self, draw: Draw, rarity: int) -> None:
+        self._draw = draw
+        self._rarity = rarity
+        """True has a probability of 1 / 2**rarity."""
+        self._bits = 0
+        self._left = 0
+
+    def next(self) -> bool:
+        """Return the next boolean."""
+        if not self._left:
+            self._bits, self._left = (1 << BITS) - 1, BITS
+            for _ in range(self._rarity):
+                self._bits &= self._draw(0, (1 << BITS) - 1)
+        yes, self._bits = self._bits & 1, self._bits >> 1
+        self._left -= 1
+        return bool(yes)
+
+
+def plan_of(seed: int, profile: str = "swarm") -> Plan:
+    """Return the plan that a seed gives."""
+    return draw_plan(Entropy(seed, f"/hunt/{profile}").integer, profile)
+
+
+def draw_plan(draw: Draw, profile: str = "swarm") -> Plan:
+    """Draw a plan of a profile.
+
+    Raises:
+        InvalidSpec: there is no such profile.
+    """
+    if profile not in PROFILES:
+        raise InvalidSpec(f"hunt: no profile {profile!r}; there are {', '.join(PROFILES)}")
+    chosen = _choose_profile(draw, profile)
+    plan = _draw_group(draw, chosen.clients)
+    rarity = (2, 3, 1, 2)[draw(0, 3)]
+    rare = _Booleans(draw, 1 if chosen.uniform else rarity)
+    frequent = _Booleans(draw, 1)
+    enabled = {name: name in chosen.features and frequent.next() for name in FEATURES}
+    enabled |= {name: True for name in chosen.always if name in FEATURES}
+    plan = _add_features(draw, plan, enabled)
+    chooser = PlanChooser(draw, plan)
+    faults: list[Fault] = []
+    if chosen.kinds and chosen.is_own_raft and chooser.number(0, 3):
+        # elect a leader at once: most faults have little effect without one
+        faults.append(Campaign(1, plan.names[0]))
+    only_kind = "" if chosen.uniform else _only_kind(chooser, chosen)
+    for kind in chosen.kinds:
+        if (kind == "members" and not plan.spares) or (kind == "rotate" and not plan.encrypted):
+            continue
+        chance = frequent if kind in FREQUENT else rare
+        # a plan with spare machines always changes the membership
+        required = kind in chosen.always or kind == "members"
+        if required or kind == only_kind or chosen.uniform or (not only_kind and chance.next()):
+            make, most = KINDS[kind]
+            for _ in range(1 if chosen.uniform else chooser.number(1, most)):
+                faults += make(chooser)
+    faults.sort(key=attrgetter("at"))
+    return replace(plan, faults=_within_budget(plan, faults)[:MOST_FAULTS])
+
+
+def _only_kind(chooser: PlanChooser, chosen: Profile) -> str:
+    """Return the only kind of fault in the plan, or "" to allow several. Faults with several steps
+    rarely complete if others interfere."""
+    if not chosen.kinds or chooser.number(0, 2) != 1:
+        return ""
+    multi_step = [kind for kind in chosen.kinds if kind in MULTI_STEP]
+    kinds = multi_step if multi_step and chooser.number(0, 3) else chosen.kinds
+    return str(chooser.pick(*kinds))
+
+
+def _choose_profile(draw: Draw, profile: str) -> Profile:
+    """Return the profile, or one of its families."""
+    chosen = PROFILES[profile]
+    which = draw(0, len(chosen.families) + PROFILE_WEIGHT - 1) if chosen.families else 0
+    return PROFILES[chosen.families[which]] if which < len(chosen.families) else chosen
+
+
+def _draw_group(draw: Draw, clients: tuple[int, ...]) -> Plan:
+    """Draw a plan without faults: the members, the network and the clients."""
+    members = (3, 5, 3, 3, 4, 3, 5, 4, 3, 2, 5, 1, 3, 4, 5, 7)[draw(0, 15)]
+    election_ticks = (4, 3, 3, 5, 4, 3, 3, 10)[draw(0, 7)]
+    tick = (50, 20)[draw(0, 1)]
+    max_election_timeout = 2 * election_ticks * tick
+    pre_vote, datagrams, retry, pinned, heals_all = _draw_booleans(draw, 5)
+    return Plan(
+        seed=draw(0, (1 << 32) - 1),
+        members=members,
+        tick=tick,
+        election_ticks=election_ticks,
+        pre_vote=pre_vote,
+        transport="datagram" if datagrams else "stream",
+        network=NETWORKS[draw(0, 2)],
+        inflight=(256, 1, 4)[draw(0, 2)],
+        message_bytes=(65_535, 1, 120)[draw(0, 2)],
+        fault_phase=max_election_timeout * (2, 1, 2, 2, 3, 2, 3, 5)[draw(0, 7)],
+        clients=clients[draw(0, len(clients) - 1)],
+        think=tick * (2, 3, 1, 5)[draw(0, 3)],
+        keys=draw(1, 3),
+        retry=not retry,
+        pinned=pinned and members > 1 and draw(0, 3) == 1,
+        core=0 if heals_all else members // 2 + 1,
+        core_first=draw(0, members - 1),
+        outside=OUTSIDES[draw(0, 3)],
+        stable=draw(0, 5) == 1,
+    )
+
+
+def _draw_booleans(draw: Draw, count: int) -> list[bool]:
+    bits = draw(0, (1 << count) - 1)
+    return [bool(bits >> at & 1) for at in range(count)]
+
+
+def _add_features(draw: Draw, plan: Plan, enabled: dict[str, bool]) -> Plan:
+    """Add the chosen features to a plan."""
+    settings: dict[str, Any] = {}
+    if enabled["snapshots"]:
+        settings["snapshot_every"] = (10, 3, 5, 20)[draw(0, 3)]
+        settings["snapshot_keep"] = (1, 0, 2, 5)[draw(0, 3)]
+    if enabled["segments"]:
+        settings["segment_bytes"] = (2_000, 200, 600)[draw(0, 2)]
+    settings["encrypted"] = enabled["encrypted"] and draw(0, 1) == 1
+    if enabled["reads"]:
+        settings["reads"] = "lease" if enabled["leases"] else "index"
+        if enabled["leases"]:
+            plan = _with_leases(plan)
+        settings["share_of_reads"] = (25, 60, 90)[draw(0, 2)]
+    if enabled["sessions"]:
+        settings["session_life"] = plan.max_election_timeout * (8, 1, 3)[draw(0, 2)]
+    if enabled["values"]:
+        settings["value_bytes"] = (100, 1_000, 5_000)[draw(0, 2)]
+    if enabled["limits"]:
+        settings["uncommitted_bytes"] = (0, 200, 1_000)[draw(0, 2)]
+        settings["apply_bytes"] = (0, 1, 200)[draw(0, 2)]
+    settings["toggle_pre_vote"] = enabled["toggles"]
+    if enabled["toggles"] and settings.get("reads") != "lease" and draw(0, 2) == 1:
+        # without CheckQuorum, an isolated member that still sends would depose leaders for ever
+        settings["check_quorum"] = False
+        settings["toggle_pre_vote"] = not plan.pre_vote
+        settings["outside"] = "cut" if plan.outside == "deaf" else plan.outside
+    if enabled["members"] and settings.get("check_quorum", True):
+        settings["spares"] = draw(1, 3)
+    return replace(plan, **settings)
+
+
+def _with_leases(plan: Plan) -> Plan:
+    """Set an election timeout that is long enough for leases, which last a little less."""
+    max_election_timeout = 2 * LEASE_TICKS * LEASE_TICK
+    fault_phase = max_election_timeout * min(3, plan.fault_phase // plan.max_election_timeout)
+    return replace(plan, election_ticks=LEASE_TICKS, tick=LEASE_TICK, fault_phase=fault_phase)
+
+
+def _within_budget(plan: Plan, faults: list[Fault]) -> tuple[Fault, ...]:
+    """Leave out faults that lose or damage too many disks.
+
+    A majority keeps its disks, except in one plan of eight, which may lose one more. If the plan
+    changes the membership, at most one disk is lost, because the group may become smaller.
+    """
+    spare = plan.members - plan.majority
+    if any(isinstance(fault, Change) for fault in faults):
+        spare = min(1, spare)
+    spare += plan.seed % 8 == 0
+    kept: list[Fault] = []
+    for fault in faults:
+        if isinstance(fault, Corrupt) or (isinstance(fault, Crash) and fault.lose == "disk"):
+            spare -= 1
+            if spare < 0:
+                continue
+        kept.append(fault)
+    return tuple(kept)

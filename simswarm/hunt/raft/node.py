@@ -1,0 +1,392 @@
+"""Runs a manager's consensus code on a key-value store, for hunts (runs with random faults).
+
+    TimerFired Deliver Written PeerLost ──> Consensus ──entries──> KVStateMachine
+    Call ──command──> propose, or ask for a read ──applied, confirmed──> Reply
+
+Raft, its log on the disk, its snapshots and its keys are the swarm's own
+(`raftmember/consensus.py`), so a hunt tests the code that managers run, without the swarm on top.
+It is driven like every node (boot from a disk's files; one input, a list of effects).
+
+Invariants:
+    I1. A client gets an answer after its command was applied here, or a redirect to the leader. A
+        read without a log entry is answered from the applied state when Raft permits it.
+    I2. Raft's own invariants are asserted after each step.
+
+Not here: the checks of a hunt (`oracles.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple, get_args
+
+from simswarm.hunt.raft.kv_state_machine import (
+    EXPIRED,
+    GET,
+    OPERATOR,
+    Done,
+    Expired,
+    KVStateMachine,
+    Redirect,
+    entry_data,
+    stamped,
+)
+from simswarm.hunt.raft.plan import Change, Plan, raft_id
+from simswarm.hunt.register_commands import Command, decode_command
+from simswarm.swarm.base.effects import (
+    Call,
+    CallCancelled,
+    Deliver,
+    Effect,
+    Input,
+    Outbox,
+    PeerLost,
+    Shutdown,
+    TimerFired,
+    Written,
+)
+from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.errors import StorageCorrupt
+from simswarm.swarm.base.time import MILLISECOND, Now
+from simswarm.swarm.base.values import Value
+from simswarm.swarm.model.config import Member, NodeConfig
+from simswarm.swarm.model.defaults import WAL_SEGMENT_BYTES
+from simswarm.swarm.raft import Entry, EntryKind, RaftConfig, RaftMessage, ReadState, SoftState
+from simswarm.swarm.raft.membership import ChangeKind, ConfChange, decode_change, member_ids
+from simswarm.swarm.raft.membership import change as changed
+from simswarm.swarm.raft.messages import Membership
+from simswarm.swarm.raftmember.consensus import REMOVED, Consensus, GroupSettings
+from simswarm.swarm.raftmember.group import Capture
+from simswarm.swarm.wire import codec
+from simswarm.swarm.wire.consensus import TransportMessage
+
+_RAFT: frozenset[type] = frozenset(get_args(RaftMessage))
+
+
+class Applied(Value, frozen=True):
+    """An entry that was applied in the last step, its key's value afterwards, and its output."""
+
+    entry: Entry
+    value: str | None
+    output: object
+
+
+class Proposal(NamedTuple):
+    """A change of membership that a leader has appended: its index, and the new configuration."""
+
+    at: int
+    outcome: Membership
+
+
+class OperatorRequests:
+    """The operator's requests, shared by all members of a run."""
+
+    def __init__(self) -> None:
+        self.proposals: list[Proposal] = []
+        """Changes of membership that leaders have appended, whether they were committed or not."""
+        self.cancelled = 0
+        """Requests up to this number are refused, even if they arrive later."""
+
+
+class HuntNode:
+    """One member: applies committed commands to its key-value store, and answers clients."""
+
+    def __init__(
+        self,
+        plan: Plan,
+        config: NodeConfig,
+        disk: Mapping[str, bytes],
+        out: Outbox,
+        entropy: Entropy,
+        *,
+        pre_vote: bool = False,
+        operator_requests: OperatorRequests | None = None,
+    ) -> None:
+        self.config = config
+        self._operator_requests = operator_requests or OperatorRequests()
+        self._out = out
+        self.registers = KVStateMachine(plan.session_life)
+        self.applied: list[Applied] = []
+        """The entries that the last step applied, for checks."""
+        self.restored = 0
+        """The index of the snapshot that the last step installed, or 0."""
+        self.served: list[bool] = []
+        """For each read without an entry that the last step answered: True if the same step
+        received it."""
+        self._waiting: dict[int, tuple[int, int]] = {}
+        """Index → the term of the entry, and the call that waits for it."""
+        self._reads: dict[int, tuple[int, str]] = {}
+        """Number of a read → the call that waits for it, and the key."""
+        # no number is used twice, not even by another boot: an answer may come very late
+        self._last_read = entropy.fork("reads").integer(0, 1 << 40)
+        self._last_earlier_read = self._last_read
+        """Number of the last read that was requested before this step."""
+        self._session_life = plan.session_life
+        self._encrypted = plan.encrypted
+        settings = _settings(plan, config, pre_vote=pre_vote)
+        self.consensus = Consensus(settings, disk, out, entropy, state_machine=self, owner=self)
+        self.raw = self.consensus.raw
+        self.wal = self.consensus.wal
+
+    def forgotten_read(self) -> int:
+        """Return the number of a read that Raft has lost while its client still waits, or 0."""
+        if not self._reads:
+            return 0
+        reads, own = self.raw.raft.reads, self.raw.raft.id
+        known = [*reads.forwarded, *reads.failed]
+        for _, request in reads.confirmed:
+            known.append(request)
+        pending = list(reads.waiting)
+        for round in reads.rounds:
+            pending += round.pending
+        known += [read.request for read in pending if read.source == own]
+        for request in self._reads:
+            if request not in known:
+                return request
+        return 0
+
+    # ── inputs ───────────────────────────────────────────────────────────────────────────────
+
+    def step(self, input: Input, now: Now) -> list[Effect]:
+        """React to one input."""
+        self._out.now = now
+        if self.applied or self.served or self.restored:
+            self.applied, self.served, self.restored = [], [], 0
+        self._last_earlier_read = self._last_read
+        consensus = self.consensus
+        # not `match`: with msgspec's classes, each case that doesn't match is slow
+        if type(input) is Deliver:
+            self._on_message(input)
+        elif type(input) is TimerFired:
+            consensus.on_timer(input.key.name)
+        elif type(input) is Written:
+            consensus.written(input)
+        elif type(input) is Call:
+            self.on_call(input)
+        elif type(input) is PeerLost:
+            consensus.peer_lost(input.target, input.channel)
+        elif type(input) is CallCancelled:
+            self._forget(input.id)
+        elif type(input) is Shutdown:
+            self._out.halt("asked to stop")
+        consensus.process_ready()
+        effects = self._out.drain()
+        consensus.check_invariants()
+        return effects
+
+    def _on_message(self, delivery: Deliver) -> None:
+        message: Any = codec.decode(delivery.frame)
+        if type(message) in _RAFT:
+            self.consensus.receive(delivery.source, message)
+        elif isinstance(message, TransportMessage):
+            self.consensus.receive_transport(delivery.source, message)
+
+    def on_call(self, call: Call) -> None:
+        """Propose a client's command, or redirect the client to the leader."""
+        data = entry_data(call.frame)
+        command = decode_command(data)
+        if command.op == GET:
+            self._last_read += 1
+            if self.consensus.read_index(self._last_read):
+                self._reads[self._last_read] = (call.id, command.key)
+            else:
+                self._refuse(call.id)
+            return
+        if command.client == OPERATOR:
+            self._on_operator_request(call.id, command)
+            return
+        if self._session_life:
+            data = stamped(command, self._out.now.wall // MILLISECOND)
+        index = self.consensus.raw.propose(data)
+        if index is None:
+            self._refuse(call.id)
+        else:
+            self._waiting[index] = (self.raw.raft.term, call.id)
+
+    def _refuse(self, call: int) -> None:
+        leader = self.consensus.leader
+        self._out.reply(call, Redirect("" if leader is None else leader.name))
+
+    def _forget(self, call: int) -> None:
+        """Forget a call that its client has cancelled."""
+        self._reads = {number: read for number, read in self._reads.items() if read[0] != call}
+        self._waiting = {at: held for at, held in self._waiting.items() if held[1] != call}
+
+    # ── the state machine ────────────────────────────────────────────────────────────────────
+
+    def apply(self, entry: Entry) -> None:
+        """Apply a committed entry to the key-value store, and answer its client."""
+        registers, data = self.registers, entry.data
+        if not data or entry.kind is not EntryKind.NORMAL:
+            registers.skip(entry.index)
+            self.applied.append(Applied(entry, None, None))
+            return
+        output = registers.apply(entry.index, data)
+        value = registers.values.get(decode_command(data).key)
+        applied_output = None if output is EXPIRED else output
+        self.applied.append(Applied(entry, value, applied_output))
+        term, call = self._waiting.pop(entry.index, (0, 0))
+        if term == entry.term:
+            answer = output if isinstance(output, Expired) else Done(output, entry.index)
+            self._out.reply(call, answer)
+
+    def capture(self) -> Capture:
+        """Return the present state of the key-value store, for a snapshot."""
+        state = self.registers.snapshot()
+        yield
+        return state
+
+    def restore(self, index: int, data: bytes) -> None:
+        """Replace the key-value store by the content of a snapshot at this index."""
+        self.registers.restore(data)
+        if self.registers.index != index:
+            raise StorageCorrupt(f"a snapshot of entry {self.registers.index} stands at {index}")
+        self.restored = index
+
+    # ── callbacks of the Raft member ─────────────────────────────────────────────────────────
+
+    def on_soft_state(self, soft: SoftState) -> None:
+        """Do nothing: waiting clients are answered when entries are applied."""
+
+    def on_read(self, state: ReadState) -> None:
+        """Answer a read from the applied state, or refuse it if it has failed."""
+        call, key = self._reads.pop(state.request, (0, ""))
+        if not call:
+            return
+        if state.index is None:
+            self._refuse(call)
+            return
+        registers = self.registers
+        self.served.append(state.request > self._last_earlier_read)
+        self._out.reply(call, Done(registers.values.get(key), registers.index))
+
+    def on_members_changed(self) -> None:
+        """Do nothing: the checks read the configuration themselves."""
+
+    def on_removed(self) -> None:
+        """Stop the member after its removal."""
+        self._out.halt(REMOVED)
+
+    def on_idle(self) -> bool:
+        """Return False: there is no other work."""
+        return False
+
+    # ── the operator ─────────────────────────────────────────────────────────────────────────
+
+    def _on_operator_request(self, call: int, request: Command) -> None:
+        """Carry out a request of the operator, or refuse it."""
+        if request.number <= self._operator_requests.cancelled:
+            self._refuse(call)
+            return
+        match request.op:
+            case "change":
+                self._on_change(call, decode_change(bytes.fromhex(request.input)))
+                return
+            case "transfer":
+                done = self.consensus.raw.transfer_leadership(raft_id(request.key))
+            case "campaign":
+                self.raw.campaign()
+                done = True
+            case _:
+                done = self._encrypted
+                if done:
+                    self.consensus.keys.rotate()
+        self._out.reply(call, Done(done))
+
+    def _on_change(self, call: int, change: ConfChange) -> None:
+        before = self.raw.raft.membership
+        index = self.consensus.propose_change(change, self._added_members(change))
+        if index is None:
+            self._refuse(call)
+            return
+        self._operator_requests.proposals.append(Proposal(index, changed(before, change)))
+        self._out.reply(call, Done(None, index))
+
+    def _added_members(self, change: ConfChange) -> list[Member]:
+        """Return the members that a change adds, with their addresses."""
+        known = member_ids(self.raw.raft.membership)
+        return [
+            Member(part.id, f"m{part.id}", f"m{part.id}")
+            for part in change.changes
+            if part.kind is not ChangeKind.REMOVE and part.id not in known
+        ]
+
+
+class HaltedMember:
+    """A member whose disk can't be read: it stops as soon as it has started."""
+
+    def step(self, input: Input, now: Now) -> list[Effect]:
+        """Do nothing: the member has stopped."""
+        return []
+
+
+class MemberBooter:
+    """Boots the members of one plan for the simulator."""
+
+    def __init__(self, plan: Plan) -> None:
+        self._plan = plan
+        self._boots: dict[str, int] = {}
+        self.operator_requests = OperatorRequests()
+        self.damaged: dict[str, None] = {}
+        """Members whose disks were damaged: they must refuse to start."""
+
+    def boot(
+        self, config: NodeConfig, disk: Mapping[str, bytes], entropy: Entropy, now: Now
+    ) -> tuple[HuntNode | HaltedMember, list[Effect]]:
+        """Create a member from its disk, and return it with its first effects."""
+        out = Outbox(codec.encode, now)
+        plan, name = self._plan, config.name
+        boots = self._boots[name] = self._boots.get(name, 0) + 1
+        pre_vote = plan.pre_vote != (plan.toggle_pre_vote and boots % 2 == 0)
+        try:
+            node = HuntNode(
+                plan,
+                config,
+                disk,
+                out,
+                entropy,
+                pre_vote=pre_vote,
+                operator_requests=self.operator_requests,
+            )
+        except StorageCorrupt as error:
+            if name not in self.damaged:
+                raise
+            out.halt(f"refused: {error.message}")
+            return HaltedMember(), out.drain()
+        node.consensus.boot(campaign=False)
+        node.consensus.process_ready()
+        return node, out.drain()
+
+
+def _settings(plan: Plan, config: NodeConfig, *, pre_vote: bool) -> GroupSettings:
+    """Return the Raft configuration of a member."""
+    raft = RaftConfig(
+        next(member.raft_id for member in config.members if member.name == config.name),
+        tuple(range(1, plan.members + 1)),
+        election_ticks=plan.election_ticks,
+        check_quorum=plan.check_quorum,
+        pre_vote=pre_vote,
+        max_message_bytes=plan.message_bytes,
+        max_inflight=plan.inflight,
+        dynamic=plan.spares > 0 or any(isinstance(fault, Change) for fault in plan.faults),
+        snapshot_ticks=4 * plan.election_ticks,
+        max_uncommitted_bytes=plan.uncommitted_bytes,
+        lease_reads=plan.reads == "lease",
+        max_apply_bytes=plan.apply_bytes,
+    )
+    return GroupSettings(
+        raft,
+        config.members[: plan.members] if raft.id <= plan.members else config.members,
+        tick=config.raft.tick,
+        encrypted=plan.encrypted,
+        segment_bytes=plan.segment_bytes or WAL_SEGMENT_BYTES,
+        snapshot_interval=plan.snapshot_every,
+        snapshot_keep=plan.snapshot_keep,
+        datagrams=plan.transport == "datagram",
+        records=False,
+    )
+
+
+def members_of(plan: Plan) -> tuple[Member, ...]:
+    """Return the initial and standby members of a plan."""
+    return tuple(Member(number, name, name) for number, name in enumerate(plan.machines, 1))

@@ -1,0 +1,198 @@
+"""Sends the requests of an operator to the members, and bursts of writes.
+
+    Change ──> boot the new member ──> ask the leader repeatedly ──> accepted, or too late
+    Transfer, Campaign, Rotate ──> ask once
+    Burst ──> many writes of a register that no client reads
+
+A request reaches a member as a call, like a client's command.
+
+Invariants:
+    I1. An id is used once: a member whose removal was requested is never added again, and a new
+        member's disk is empty.
+    I2. The last voter stays.
+
+Source: THESIS 3.10, 4; raft-and-faults catalogue of faults (operator).
+Not here: what a member does with it (`node.py`), when a change may be proposed (`raft/`).
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import partial
+
+from simswarm.hunt.raft.kv_state_machine import (
+    BURST_CLIENT,
+    CAMPAIGN,
+    CHANGE,
+    OPERATOR,
+    ROTATE,
+    TRANSFER,
+    Done,
+)
+from simswarm.hunt.raft.member_inspector import MemberInspector
+from simswarm.hunt.raft.node import HuntNode, OperatorRequests
+from simswarm.hunt.raft.plan import (
+    ANY,
+    LEADER,
+    Burst,
+    Campaign,
+    Change,
+    Plan,
+    Rotate,
+    Transfer,
+    raft_id,
+)
+from simswarm.hunt.register_commands import Command
+from simswarm.swarm.base.time import MILLISECOND
+from simswarm.swarm.raft import membership as members
+from simswarm.swarm.raft.membership import ChangeKind, ConfChange, MemberChange, Transition
+from simswarm.swarm.raft.messages import Membership
+from simswarm.worlds.sim.world import World
+
+OnReply = Callable[[object], None] | None
+
+
+@dataclass(eq=False, repr=False)
+class Operator:
+    """Sends membership changes and other requests to the leader."""
+
+    _world: World
+    _plan: Plan
+    _inspector: MemberInspector
+    _requests: OperatorRequests
+    _fired: Counter[str]
+    """Number of requests of each kind that had an effect."""
+    _removed: dict[int, None] = field(default_factory=dict)
+    _stopped: bool = False
+    _count: int = 0
+
+    @property
+    def has_asked_for_transfer(self) -> bool:
+        """True if a leader was asked to hand over its leadership."""
+        return self._fired[TRANSFER] > 0
+
+    def stop(self) -> None:
+        """Send no more requests, and cancel those that no member has received."""
+        self._stopped = True
+        self._requests.cancelled = self._count
+
+    def begin(self, request: Change | Transfer | Campaign | Rotate | Burst) -> None:
+        """Send a request of the plan."""
+        match request:
+            case Change(span=span):
+                self._attempt(request, self._world.now + span * MILLISECOND)
+            case Transfer(node=node):
+                if leader := self._inspector.leader(self._world):
+                    self._request(leader, TRANSFER, self._resolve(node))
+            case Campaign(node=node):
+                for name in self._plan.machines if node == ANY else (self._resolve(node),):
+                    if name:
+                        self._request(name, CAMPAIGN, name)
+            case Rotate(node=node):
+                if name := self._resolve(node):
+                    self._request(name, ROTATE, name)
+            case Burst(node=node, count=count):
+                self._write_burst(self._resolve(node), count)
+
+    def change(self, change: ConfChange) -> None:
+        """Ask the leader for a change of membership, once."""
+        if leader := self._inspector.leader(self._world):
+            self._ask(leader, change)
+
+    def _resolve(self, node: str) -> str:
+        return self._inspector.leader(self._world) if node == LEADER else node
+
+    def _call(self, name: str, command: Command, on_reply: OnReply = None) -> None:
+        timeout = self._plan.max_election_timeout * MILLISECOND
+        self._world.call(name, command, on_reply or (lambda _: None), timeout)
+
+    def _request(self, name: str, op: str, subject: str) -> None:
+        self._count += 1
+        command = Command(OPERATOR, self._count, op, subject)
+        if subject and self._world.host(name).up:
+            self._fired[op] += 1
+            self._call(name, command)
+
+    def _write_burst(self, name: str, count: int) -> None:
+        if not name or not self._world.host(name).up:
+            return
+        self._fired["burst"] += 1
+        for _ in range(count):
+            self._count += 1
+            command = Command(BURST_CLIENT, self._count, "write", "crowd", str(self._count))
+            self._call(name, command)
+
+    # ── membership ───────────────────────────────────────────────────────────────────────────
+
+    def _attempt(self, request: Change, until: int) -> None:
+        """Ask the leader for a change, again and again until it is accepted or the time is up."""
+        world = self._world
+        if self._stopped or world.now > until:
+            return
+        leader = self._inspector.leader(world)
+        node = world.host(leader).node if leader else None
+        if isinstance(node, HuntNode):
+            change = self._change(request, node.raw.raft.membership)
+            if change is not None:
+                self._boot_new_member(request)
+                self._ask(leader, change, partial(self._on_reply, request, until))
+                return
+        self._retry(request, until)
+
+    def _on_reply(self, request: Change, until: int, answer: object) -> None:
+        if isinstance(answer, Done):
+            self._fired["change"] += 1
+        else:
+            self._retry(request, until)
+
+    def _retry(self, request: Change, until: int) -> None:
+        attempt = partial(self._attempt, request)
+        self._world.env.call_in(self._plan.tick * MILLISECOND, attempt, until)
+
+    def _ask(self, leader: str, change: ConfChange, on_reply: OnReply = None) -> None:
+        self._count += 1
+        text = members.encode_change(change).hex()
+        command = Command(OPERATOR, self._count, CHANGE, "", text)
+        self._call(leader, command, on_reply)
+
+    def _boot_new_member(self, change: Change) -> None:
+        """Start a new member before it is added to the group."""
+        name = change.by if change.change == "replace" else change.node
+        host = self._world.host(name) if change.change in ("add", "learn", "replace") else None
+        if host is not None and not host.boot_number:
+            self._world.boot(name)
+
+    def _change(self, request: Change, before: Membership) -> ConfChange | None:
+        """Return a request as a change of Raft's membership; None if the present configuration
+        doesn't allow it."""
+        if request.change == "leave":
+            return members.LEAVE if before.outgoing else None
+        name = self._resolve(request.node)
+        if not name:
+            return None
+        id, member_ids = raft_id(name), members.member_ids(before)
+        parts: list[MemberChange] = []
+        match request.change:
+            case "add" | "learn" if id not in member_ids and id not in self._removed:
+                kind = ChangeKind.ADD_VOTER if request.change == "add" else ChangeKind.ADD_LEARNER
+                parts.append(MemberChange(kind, id))
+            case "promote" if id in before.learners:
+                parts.append(MemberChange(ChangeKind.ADD_VOTER, id))
+            case "demote" if id in before.voters and len(before.voters) > 1:
+                parts.append(MemberChange(ChangeKind.ADD_LEARNER, id))
+            case "remove" if id in member_ids and before.voters != (id,):
+                parts.append(MemberChange(ChangeKind.REMOVE, id))
+                self._removed[id] = None
+            case "replace" if id in before.voters:
+                by = raft_id(request.by)
+                if by in before.voters or by in self._removed:
+                    return None
+                parts.append(MemberChange(ChangeKind.REMOVE, id))
+                parts.append(MemberChange(ChangeKind.ADD_VOTER, by))
+                self._removed[id] = None
+        if not parts:
+            return None
+        transition = Transition.JOINT if request.joint else Transition.AUTO
+        return ConfChange(tuple(parts), Transition.JOINT_EXPLICIT if request.stay else transition)

@@ -1,0 +1,501 @@
+"""Checks after every step of a member that it keeps the rules of Raft.
+
+The rules that every run checks come from `simswarm/check/raft/` (`safety`, `durability`,
+`rules`). This module adds the checks that need a hunt's reference state machine, or its
+guarantee that no member returns without its disk:
+
+    terms never decrease                 also across crashes
+    durable data is read back            after a crash that keeps synced data
+    only voters start elections          others help a voter at most, when it asks them
+    elected by a majority                of both halves of a joint configuration
+    only elected leaders are followed    each in its own term
+    commits need a current-term entry    a leader answers no read before it has committed one
+    entries come from leaders            a member writes only entries that the term's leader had
+    durable index is correct             entries that a member takes for durable are on its disk
+    follower progress is correct         entries that a leader takes for replicated equal its own
+    members follow the leader they hear  candidates, too                      member_checks.py
+    live leaders keep their followers    a request for votes takes none away
+    pre-votes are answered               also those of a smaller term
+    election timeouts start elections    on members that hear no leader
+    applied entries match the log        on every member
+    exactly once                         a numbered command takes effect once
+    members agree on the configuration   after the same entry
+    one membership change at a time      proposed after an entry of the leader's term is committed
+    quorums overlap                      those of the election and of the committed configuration
+    snapshots match the log              registers, sessions, membership, term
+    snapshots retain later entries       if the member already has the snapshot's last entry
+    a lease is exclusive                 no member was elected in a later term, in simulated time
+    every read is answered               or fails; no member forgets one
+    no conflict with committed entries   between a member and its leader
+    few probes per term                  while a leader looks for the end of a common log
+    no endless loop                      steps and messages under way are limited
+
+Not here: answers to clients (`clients.py`), recovery after the faults (`recovery.py`). The first
+violation ends the run by `InvariantViolated`. Files quote these names.
+
+Invariants:
+    I1. Oracles read members and never change them.
+    I2. A step costs O(1), unless it has votes, new entries, commits or applied entries.
+
+Source: raft-and-faults catalogue of invariants I1 to I19; PAPER figure 3; THESIS 3.10, 4, 5, 6.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Mapping
+
+from simswarm.check.raft.ballots import Ballots
+from simswarm.check.raft.durability import DurableBeforeAcknowledged
+from simswarm.check.raft.rules import RaftRules, config_text, is_quorum, quorums_overlap
+from simswarm.check.raft.safety import EntryHead, RaftSafety, record_heads
+from simswarm.hunt.raft.found import Checks, raise_violation, violated
+from simswarm.hunt.raft.member_checks import (
+    MEMBER_RULES,
+    ElectionTimeoutChecker,
+    MemberState,
+    ProbeChecker,
+)
+from simswarm.hunt.raft.node import HuntNode
+from simswarm.hunt.raft.plan import Plan, raft_id
+from simswarm.hunt.raft.reference import Reference
+from simswarm.hunt.raft.watchdog import CHECK_EVERY, WorkLimit
+from simswarm.swarm.base.effects import (
+    Call,
+    Deliver,
+    Effect,
+    Input,
+    Send,
+    TimerFired,
+    Write,
+    WriteMode,
+    Written,
+)
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.raft import Entry, EntryKind, RequestVote, RequestVoteReply, Role, reads
+from simswarm.swarm.raft import membership as members
+from simswarm.swarm.raft.messages import NO_LEADER, AppendEntriesReply, HardState
+from simswarm.swarm.raftmember.group import decode_content
+from simswarm.swarm.raftmember.keys import KEYS_FILE
+from simswarm.swarm.raftmember.wal import is_segment
+from simswarm.swarm.wire.codec import tag_of, tags, term_of
+from simswarm.worlds.sim.driver import Host
+from simswarm.worlds.sim.world import World
+
+VOTE_REQUEST, VOTE, ACKNOWLEDGEMENT = tags(RequestVote, RequestVoteReply, AppendEntriesReply)
+_RULES = (
+    "durable data is read back",
+    "only voters start elections",
+    "elected by a majority",
+    "only elected leaders are followed",
+    "commits need a current-term entry",
+    "entries come from leaders",
+    "durable index is correct",
+    "follower progress is correct",
+    "applied entries match the log",
+    "exactly once",
+    "members agree on the configuration",
+    "one membership change at a time",
+    "quorums overlap",
+    "snapshots match the log",
+    "snapshots retain later entries",
+    "a lease is exclusive",
+    "every read is answered",
+    "no conflict with committed entries",
+    "no endless loop",
+)
+
+
+class Oracles:
+    """Observes all members of a simulated Raft group."""
+
+    def __init__(
+        self,
+        clock: Callable[[], Instant],
+        plan: Plan,
+        network_faults: Mapping[int, None],
+        world: World,
+    ) -> None:
+        """`network_faults`: those in force."""
+        self.safety = RaftSafety(clock)
+        self.durability = DurableBeforeAcknowledged(clock)
+        self.ballots = Ballots(violated)
+        self.rules = RaftRules(self.safety, self.durability, self.ballots)
+        initial_members = range(1, plan.members + 1)
+        has_snapshots = plan.snapshot_every > 0
+        self.reference = Reference(initial_members, plan.session_life, snapshots=has_snapshots)
+        checks = self._checks = Checks(*_RULES, *MEMBER_RULES)
+        self._require = checks.require
+        self._work_limit = WorkLimit(plan, world, checks)
+        self._steps = 0
+        self._network_faults = network_faults
+        self._reads_without_log = plan.reads != "log"
+        self._leases = plan.reads == "lease"
+        self._probes = ProbeChecker(checks)
+        self._states = {
+            name: MemberState(name, ElectionTimeoutChecker(name, checks)) for name in plan.machines
+        }
+        self._joint_term = 0
+        """The term of the entry that began the last joint configuration."""
+        self._commit_term = 0
+        """The term of the leader that committed last."""
+        self._leaders: dict[int, int] = {}
+        """Term → id of its leader; `_newest` is the newest such term."""
+        self._newest = 0
+        self._ends: dict[int, int] = {}
+        """The last known index in the log of each term's leader."""
+        self.counters: dict[str, int] = {"elections": 0, "commits": 0}
+        """Number of occurrences of each event that hunts should reach sometimes."""
+        self._invariants = (*self.safety.invariants, self.durability, *self.rules.invariants)
+        for invariant in self._invariants:
+            invariant.announce = raise_violation
+
+    @property
+    def checked(self) -> dict[str, int]:
+        """The number of times that each invariant was checked."""
+        counts = Counter({invariant.name: invariant.checked for invariant in self._invariants})
+        counts["terms never decrease"] = self.ballots.compared
+        counts.update(self._checks.counts)
+        return dict(counts)
+
+    def count(self, probe: str) -> None:
+        """Count an event that must happen sometimes, so that a hunt tests it at all."""
+        self.counters[probe] = self.counters.get(probe, 0) + 1
+
+    # ── called by the world ──────────────────────────────────────────────────────────────────
+
+    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
+        """A member has booted from a disk with these contents."""
+        node = host.node
+        if not isinstance(node, HuntNode):
+            self.count("disk refused")
+            return
+        state, raft = self._states[host.name], node.raw.raft
+        state.node, state.raft, state.log = node, raft, raft.log
+        state.led = state.pending = 0
+        state.config, state.snapshot = raft.membership, None
+        state.election.booted(raft)
+        state.followed = self.safety.booted(host.name, node.consensus.recovered)
+        self.durability.booted(host.name, node.consensus.recovered)
+        if state.kept:
+            kept, back = state.kept, self.durability.durable(host.name)
+            text = "{} had {} durable entries when it crashed, now {}"
+            self._require("durable data is read back", back >= kept, text, host.name, kept, back)
+        self.ballots.booted(host.name, raft.term, raft.vote)
+        if any(type(effect) is Write for effect in effects) and node.consensus.recovered:
+            self.count("torn tail cut")
+        state.member = self.rules.booted(host.name, raft, 0)
+        self._check_step(state, effects)
+
+    def on_step(self, host: Host, input: Input, effects: list[Effect]) -> None:
+        """A member has taken a step; its effects are not performed yet."""
+        self._steps += 1
+        if not self._steps % CHECK_EVERY:
+            self._work_limit.check(self._steps, self.safety.committed)
+        state, tag = self._states[host.name], 0
+        if type(input) is Deliver:
+            tag = tag_of(input.frame)
+        elif type(input) is Written:
+            self.rules.written(host.name, input)
+            if input.error is None:
+                self._check_durable_index(state)
+            else:
+                self.count("write failed")
+        if self._leases and state.led and reads.has_lease(state.raft):
+            led, newest = state.led, self._newest
+            text = "{} has a lease of term {}, and term {} a leader"
+            self._require("a lease is exclusive", led >= newest, text, state.name, led, newest)
+        state.election.check(state.raft, input, tag, effects)
+        self._check_step(state, effects, input)
+        if tag == ACKNOWLEDGEMENT and state.led and type(input) is Deliver:
+            self._on_acknowledged(state, input)
+            self._probes.check(state.name, state.raft, self._states[input.source].raft.id)
+        elif type(input) is Call and self._reads_without_log:
+            forgotten = state.node.forgotten_read()
+            text = "{} has forgotten read {}, and a client waits for it"
+            self._require("every read is answered", not forgotten, text, state.name, forgotten)
+
+    def on_record(self, record: TraceRecord) -> None:
+        """Count elections."""
+        if record.kind == "raft.role" and record.get("role") == "leader":
+            self.counters["elections"] += 1
+
+    def on_crash(self, host: Host) -> None:
+        """Record a crash: messages that have not been sent are lost."""
+        self.rules.crashed(host.name)
+        state, durable = self._states[host.name], self.durability.durable(host.name)
+        if state.node.wal.is_deferring:
+            # a leader's snapshot is on its way to the disk: once there, it stands for the log
+            durable = min(durable, state.log.persisted)
+        state.kept = durable
+
+    # ── one step ─────────────────────────────────────────────────────────────────────────────
+
+    def _check_step(
+        self, state: MemberState, effects: list[Effect], input: Input | None = None
+    ) -> None:
+        raft, node, name = state.raft, state.node, state.name
+        if effects:
+            self._on_effects(state, effects)
+            if type(input) is TimerFired and not raft.is_voter:
+                self._check_election_timer(state, effects)
+        error = raft.fatal_error
+        self._require("no conflict with committed entries", not error, "{}: {}", name, error)
+        leads = raft.role is Role.LEADER
+        won = leads and state.led != raft.term
+        if won:
+            self._on_elected(state)
+        if won or state.log.committed != state.followed.commit:
+            self._on_commit(state)
+        if node.wal.deferred is None:
+            self.rules.observe(state.member)
+        reconfigured = bool(node.restored or node.applied) and self._on_applied(state)
+        if reconfigured or raft.membership is not state.config:
+            self._on_configured(state)
+        if raft.snapshot is not state.snapshot:
+            self._on_snapshot(state)
+        if leads:
+            self._on_leader(state)
+        else:
+            state.led = 0
+            if raft.leader != NO_LEADER:
+                holds = self._leaders.get(raft.term) == raft.leader
+                rule, text = "only elected leaders are followed", "{} follows m{} in term {}"
+                self._require(rule, holds, text, name, raft.leader, raft.term)
+        if node.served:
+            self._on_served(state)
+
+    def _on_leader(self, state: MemberState) -> None:
+        raft = state.raft
+        self._ends[raft.term] = state.log.last_index
+        if raft.pending_change != state.pending:
+            self._on_proposed(state)
+        if raft.transferee != state.transferee:
+            if state.transferee and state.led == raft.term:
+                self.count("transfer abandoned")
+            state.transferee = raft.transferee
+        state.led = raft.term
+
+    def _on_effects(self, state: MemberState, effects: list[Effect]) -> None:
+        # in their order: a promise may rest on a write of the same step
+        for effect in effects:
+            if type(effect) is Send:
+                self.rules.sent(state.name, effect)
+            elif type(effect) is Write:
+                if effect.mode is WriteMode.REPLACE and effect.file == KEYS_FILE:
+                    self.count("keys written anew")
+                elif effect.mode is WriteMode.REPLACE and is_segment(effect.file):
+                    self.count("segment begun")
+                if write := state.node.wal.plaintext(effect):
+                    self._on_log_write(state, write)
+
+    def _on_log_write(self, state: MemberState, write: Write) -> None:
+        heads, followed = record_heads(write.records), state.followed
+        for head in heads:
+            if type(head) is HardState:
+                self.ballots.wrote(state.name, head, write.token)
+            elif type(head) is EntryHead:
+                self._on_entry(state, head)
+        if heads and type(heads[0]) is EntryHead and heads[0].index <= followed.last:
+            self.count("entry replaced")
+        # A term that a member has won by its own vote alone is used again if the disk forgets it.
+        # No other member has seen its entries then, so they are not compared.
+        known, followed.known = followed.known, followed.known and not state.raft.term_unwritten
+        self.rules.wrote(state.name, write, heads)
+        followed.known = known
+
+    def _on_entry(self, state: MemberState, entry: EntryHead) -> None:
+        """A member writes an entry: its own as a leader, or one that it was sent."""
+        term, raft = entry.term, state.raft
+        if raft.role is not Role.LEADER or raft.term != term:
+            holds = entry.index <= self._ends.get(term, 0)
+            text = "{} writes entry {} of term {}, which its leader never had"
+            self._require("entries come from leaders", holds, text, state.name, entry.index, term)
+
+    def _check_election_timer(self, state: MemberState, effects: list[Effect]) -> None:
+        """Check that a member without a vote starts no election when its timer expires."""
+        asks = any(type(one) is Send and tag_of(one.frame) == VOTE_REQUEST for one in effects)
+        text = "{} stands for election, and has no vote in {}"
+        config = config_text(state.raft.membership)
+        self._require("only voters start elections", not asks, text, state.name, config)
+
+    def _check_durable_index(self, state: MemberState) -> None:
+        believed, durable = state.raft.log.persisted, self.durability.durable(state.name)
+        rule, text = "durable index is correct", "{} counts on entry {}; its disk holds {}"
+        self._require(rule, believed <= durable, text, state.name, believed, durable)
+
+    def _on_acknowledged(self, state: MemberState, delivery: Deliver) -> None:
+        """Compare the progress that a leader has recorded with the follower's log."""
+        source = delivery.source
+        self.rules.acknowledged(state.member, source, term_of(delivery.frame))
+        other = self._states[source]
+        progress = state.raft.progress.get(other.raft.id)
+        if progress is None or other.raft.term != state.raft.term:
+            return
+        if state.node.wal.deferred or other.node.wal.deferred:
+            return  # a log on disk is about to be replaced by a snapshot
+        own, its = state.followed.at(progress.match), other.followed.at(progress.match)
+        if own is not None and its is not None:
+            text = "{0} believes that {1} holds {2} entries; it holds another entry {2}"
+            rule = "follower progress is correct"
+            self._require(rule, own == its, text, state.name, source, progress.match)
+
+    # ── elections and commits ────────────────────────────────────────────────────────────────
+
+    def _on_elected(self, state: MemberState) -> None:
+        raft, config = state.raft, state.config
+        self._leaders.setdefault(raft.term, raft.id)
+        self._newest = max(self._newest, raft.term)
+        for other in self._states.values():
+            if other.led and other is not state:
+                self.count("two leaders at once")
+            if other.transferee == raft.id:
+                self.count("transfer done")
+                other.transferee = 0
+        state.transferee = 0
+        voters = [raft_id(name) for name in self.ballots.voters(raft.term, raft.id)]
+        # its own vote counts before it is durable: nothing is heard of it before
+        holds = is_quorum(config, [raft.id, *voters])
+        names = ", ".join(f"m{voter}" for voter in sorted({raft.id, *voters}))
+        text = "{} leads term {} with the votes of {}"
+        self._require("elected by a majority", holds, text, state.name, raft.term, names)
+        committed = self.reference.config
+        holds, text = quorums_overlap(config, committed), "{} is elected by {}; {} is committed"
+        configs = config_text(config), config_text(committed)
+        self._require("quorums overlap", holds, text, state.name, *configs)
+
+    def _on_commit(self, state: MemberState) -> None:
+        """A member's commit index has moved, or it has won an election."""
+        raft, name = state.raft, state.name
+        if state.node.wal.is_deferring:
+            return  # a leader's snapshot is on its way to the disk, and the log begins after it
+        self.safety.stepped(name, raft)
+        if self.safety.committed > self.counters["commits"]:
+            self.counters["commits"] = self.safety.committed
+            self._commit_term = max(self._commit_term, raft.term)
+
+    # ── applied entries ──────────────────────────────────────────────────────────────────────
+
+    def _on_applied(self, state: MemberState) -> bool:
+        """Return True if a member has applied a membership change."""
+        node, reference, name = state.node, self.reference, state.name
+        if node.restored:
+            self._on_restored(state)
+        effects, changes = reference.effects, False
+        for applied in node.applied:
+            entry, value, output = applied.entry, applied.value, applied.output
+            index = entry.index
+            changes = changes or entry.kind is EntryKind.CONFIG
+            if index == len(effects):
+                reference.apply(entry)
+                self._require("exactly once", not reference.twice, "{}", reference.twice)
+                if entry.kind is EntryKind.CONFIG:
+                    self._count_change(entry)
+            rule = "applied entries match the log"
+            if index >= len(effects):
+                violated(rule, f"{name} applies entry {index}, nobody has applied {len(effects)}")
+            _, expected, expected_output = effects[index]
+            holds = value == expected and output == expected_output
+            text = "{} applied entry {}: {!r}, {!r}; by the log: {!r}, {!r}"
+            self._require(rule, holds, text, name, index, value, output, expected, expected_output)
+        return changes
+
+    def _count_change(self, entry: Entry) -> None:
+        """Count what an entry has changed in the configuration, if anything."""
+        since, after = self.reference.configs[-1]
+        if since != entry.index:
+            return
+        before = self.reference.configs[-2][1]
+        self.count("configuration changed")
+        if self._network_faults:
+            self.count("configuration changed under a network fault")
+        if after.outgoing:
+            self.count("joint configuration entered")
+            self._joint_term = entry.term
+        elif before.outgoing and entry.term != self._joint_term:
+            self.count("joint configuration left by another leader")
+        was, now = members.member_ids(before), members.member_ids(after)
+        if any(id not in was for id in now):
+            self.count("member added")
+        if any(id in before.learners and id in after.voters for id in now):
+            self.count("learner promoted")
+        for id in was:
+            if id not in now:
+                self.count("leader removed" if self._states[f"m{id}"].led else "member removed")
+
+    def _on_restored(self, state: MemberState) -> None:
+        """A member has taken over a leader's snapshot."""
+        index = state.node.restored
+        self.count("snapshot installed")
+        node, rule = state.node, "snapshots match the log"
+        text = "{} takes over a snapshot of entry {}, applied by nobody"
+        self._require(rule, index <= self.reference.index, text, state.name, index)
+        if not node.applied:
+            holds = node.registers.snapshot() == self.reference.snapshot(index)
+            text = "{}'s registers after the snapshot of entry {} differ from the log"
+            self._require(rule, holds, text, state.name, index)
+
+    def _on_snapshot(self, state: MemberState) -> None:
+        """A member has made a snapshot, or has been sent one."""
+        snapshot = state.raft.snapshot
+        state.snapshot = snapshot
+        assert snapshot is not None, "a snapshot is only replaced by a newer one"
+        index, reference = snapshot.index, self.reference
+        if state.node.wal.is_deferring and index <= self.safety.committed:
+            has_entry = self.safety.agrees(state.name, index)
+            text = "{} has entry {}, and gives its log up for a snapshot of that"
+            self._require("snapshots retain later entries", not has_entry, text, state.name, index)
+        if index > reference.index:
+            return  # it is on the way, and looked at when it is taken over
+        self.count("snapshot made")
+        rule, at = "snapshots match the log", f"{state.name}'s snapshot of entry {index}"
+        expected = reference.config_at(index)
+        configs = config_text(snapshot.membership), config_text(expected)
+        self._require(rule, snapshot.membership == expected, "{} has {}, not {}", at, *configs)
+        if (by_log := reference.snapshot(index)) is not None:
+            holds = by_log == decode_content(snapshot.data).state
+            self._require(rule, holds, "{} differs from the log", at)
+
+    # ── membership, and reads ────────────────────────────────────────────────────────────────
+
+    def _on_configured(self, state: MemberState) -> None:
+        raft = state.raft
+        state.config = raft.membership
+        expected = self.reference.config_at(raft.log.applied)
+        rule = "members agree on the configuration"
+        text = "after entry {} {} is in {}, by the log it is {}"
+        values = raft.log.applied, state.name, config_text(raft.membership), config_text(expected)
+        self._require(rule, raft.membership == expected, text, *values)
+
+    def _on_proposed(self, state: MemberState) -> None:
+        """A leader may have proposed a change of membership."""
+        raft, log = state.raft, state.raft.log
+        index, state.pending = raft.pending_change, raft.pending_change
+        if not log.compacted_index < index <= log.last_index or log.term_at(index) != raft.term:
+            return
+        if log.entry(index).kind is not EntryKind.CONFIG:
+            return
+        rule = "one membership change at a time"
+        text = "{} proposes a change of membership at {} before it has {}"
+        holds = log.term_at(log.committed) == raft.term
+        self._require(rule, holds, text, state.name, index, "committed an entry of its own term")
+        is_pending = index - 1 > log.applied and log.has_config(log.applied, index - 1)
+        self._require(rule, not is_pending, text, state.name, index, "applied the one before")
+
+    def _on_served(self, state: MemberState) -> None:
+        raft = state.raft
+        if raft.role is Role.LEADER:
+            holds = raft.log.term_at(raft.commit) == raft.term
+            text = "{} answers a read, and has committed nothing in term {}"
+            self._require("commits need a current-term entry", holds, text, state.name, raft.term)
+        for at_once in state.node.served:
+            self.count("read without an entry")
+            if state.raft.role is not Role.LEADER:
+                self.count("read at a follower")
+            elif at_once and self._leases:
+                self.count("read within a lease")
+                holds = self._commit_term <= raft.term
+                text = "{} answers a read by its lease of term {}; term {} has committed"
+                terms = raft.term, self._commit_term
+                self._require("a lease is exclusive", holds, text, state.name, *terms)

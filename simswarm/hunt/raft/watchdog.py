@@ -1,0 +1,87 @@
+"""Ends a run that is in an endless loop.
+
+    watchdog    limits the processor time, for loops within one step
+    WorkLimit   limits the number of steps, and of pending messages and timers
+
+A run takes some milliseconds of processor time. `LIMIT` is so much longer that the result doesn't
+depend on the machine. The watchdog works only in the main thread, because it uses a signal.
+"""
+
+from __future__ import annotations
+
+import signal
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+
+from simswarm.hunt.raft.found import Checks, InvariantViolated
+from simswarm.hunt.raft.plan import Plan
+from simswarm.worlds.sim.world import World
+
+LIMIT = 30.0
+"""Seconds of processor time."""
+REPEAT_AFTER = 1.0
+"""Seconds of processor time until the error is raised again."""
+CHECK_EVERY = 128
+"""Number of steps between two checks of the limits."""
+MAX_PENDING = 20_000
+"""Maximum number of pending events in the simulation: messages, timers, writes."""
+
+
+class WorkLimit:
+    """Limits the number of steps and of pending events in one run."""
+
+    def __init__(self, plan: Plan, world: World, checks: Checks) -> None:
+        self._checks = checks
+        self._world = world
+        self._limit = plan.step_limit
+        self._extra_steps = 4 if plan.transport == "datagram" else 0
+        """Extra steps per pair of entries. Datagrams may arrive out of order, so a member that has
+        no entries may reject most of them each time it accepts one."""
+
+    def check(self, steps: int, committed: int) -> None:
+        """Check the limits.
+
+        Args:
+            steps: the number of steps of all members so far.
+            committed: the number of committed entries.
+
+        Raises:
+            InvariantViolated: a limit is exceeded.
+        """
+        self._checks.count("no endless loop")
+        if steps > self._limit + self._extra_steps * committed**2:
+            raise InvariantViolated("no endless loop", f"{steps} steps, and no end in sight")
+        if (under_way := self._world.env.waiting) > MAX_PENDING:
+            message = f"{under_way} things are under way after {steps} steps"
+            raise InvariantViolated("no endless loop", message)
+
+
+def watchdog(limit: float = LIMIT) -> AbstractContextManager[None]:
+    """Limit the processor time of a block, in seconds.
+
+    Raises:
+        InvariantViolated: the block has used more.
+    """
+    # repeat the signal: Python ignores an exception that is raised in a `__del__`
+    return every_cpu_interval(_raise_timeout, limit, REPEAT_AFTER)
+
+
+@contextmanager
+def every_cpu_interval(call: Callable[[], None], first: float, interval: float) -> Iterator[None]:
+    """Interrupt a block with `call` after `first` seconds of processor time, and then regularly."""
+    in_main_thread = threading.current_thread() is threading.main_thread()
+    if not in_main_thread or not hasattr(signal, "setitimer"):
+        yield
+        return
+    before = signal.signal(signal.SIGVTALRM, lambda signum, frame: call())
+    signal.setitimer(signal.ITIMER_VIRTUAL, first, interval)
+    try:
+        yield
+    finally:
+        signal.setitimer(signal.ITIMER_VIRTUAL, 0)
+        signal.signal(signal.SIGVTALRM, before)
+
+
+def _raise_timeout() -> None:
+    raise InvariantViolated("no endless loop", "one step took as long as thousands of hunts")

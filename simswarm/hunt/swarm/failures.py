@@ -1,0 +1,177 @@
+"""Runs a scenario, and compares its failures with those of other runs.
+
+    invariants broken, expectations not held, simswarm itself failing ──> Failure(kind, name)
+
+Two runs fail alike if they have a failure of the same kind and name. Of several, the most serious
+counts: an exception that ended the run, an invariant, an exception in a check, then the expectation
+that failed first.
+
+Not here: playing (`runner/runner.py`), verdicts of expectations (`runner/expectations/`).
+"""
+
+from __future__ import annotations
+
+import traceback
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Literal, NamedTuple
+
+from simswarm.hunt.mutants import planted
+from simswarm.hunt.raft.run import HELD, NOT_RECOVERABLE, UNKNOWN, VIOLATED, Outcome
+from simswarm.hunt.swarm.states import reached
+from simswarm.runner.bootstrap import FormationFailed
+from simswarm.runner.outcome.checks import OUTCOME
+from simswarm.runner.results.run import Run
+from simswarm.runner.runner import play
+from simswarm.scenario.model import Scenario
+from simswarm.swarm.base.errors import ScenarioError, Unsupported
+
+FailureKind = Literal["bug", "invariant", "expectation"]
+QUIRK = "quirk: "
+"""The prefix of the counters for quirks of Docker."""
+UNMET = "unmet: "
+"""The prefix of the counters for premises that a run didn't meet."""
+_FLOW_ERRORS = ("errors", "last_error", "failed_requests")
+"""The variables of a flow with which an expectation can require that its requests fail."""
+
+
+class Failure(NamedTuple):
+    """An exception in simswarm, a violated invariant, or a failed expectation."""
+
+    kind: FailureKind
+    name: str
+    message: str = ""
+    at: int | None = None
+    """Nanoseconds since the swarm was up; None if unknown."""
+
+    def is_like(self, other: Failure) -> bool:
+        """True if it is the same failure; its time and message may differ."""
+        return (self.kind, self.name) == (other.kind, other.name)
+
+
+@dataclass(frozen=True)
+class RunOutcome:
+    """The result of one run."""
+
+    verdict: str
+    failures: tuple[Failure, ...]
+    """The most serious first."""
+    digest: str = ""
+    at: int = 0
+    """The time at which the run ended, in nanoseconds."""
+    events: int = 0
+    run: Run | None = None
+    """None if an exception in simswarm ended the run."""
+
+    @property
+    def failure(self) -> Failure | None:
+        """The most serious failure."""
+        return self.failures[0] if self.failures else None
+
+    @property
+    def scenario_end(self) -> int:
+        """The time at which the run ended, or began to settle; in nanoseconds."""
+        began = self.run and self.run.result.get("outcome", {}).get("settling_began")
+        return round(began * 1e9) if began else self.at
+
+    def like(self, failure: Failure) -> Failure:
+        """Return this run's version of a failure, or the failure itself if this run lacks it."""
+        return next((own for own in self.failures if own.is_like(failure)), failure)
+
+    def fails_like(self, failure: Failure) -> bool:
+        """True if this run has the same failure."""
+        return any(own.is_like(failure) for own in self.failures)
+
+    def to_hunt_outcome(self) -> Outcome:
+        """Convert to the type that hunts of managers alone use, too. Its counters are 1 for each
+        state that the run has reached, each quirk that it has met, and each unmet premise."""
+        outcome = Outcome(HELD, at=self.at, digest=self.digest, steps=self.events)
+        if (failure := self.failure) is not None:
+            outcome = replace(
+                outcome, verdict=VIOLATED, invariant=failure.name, message=failure.message
+            )
+        if self.run is None:
+            return outcome
+        ending = self.run.result.get("outcome", {})
+        counters = dict.fromkeys(reached(self.run.trace), 1)
+        counters |= {QUIRK + name: 1 for name in ending.get("quirks", ())}
+        if failure is None:
+            unmet = {UNMET + reason: 1 for reason in _find_unmet_premises(self.run)}
+            counters |= unmet
+            undecided = {one.kind for one in self.run.expectations if one.verdict == "undecided"}
+            has_stopped = any(invariant.stopped for invariant in self.run.invariants)
+            if unmet or has_stopped or undecided - {OUTCOME}:
+                outcome = replace(outcome, verdict=UNKNOWN)
+            elif undecided:
+                outcome = replace(outcome, verdict=NOT_RECOVERABLE)
+        return replace(outcome, counters=counters)
+
+
+def _find_unmet_premises(run: Run) -> Iterator[str]:
+    """Yield the reasons why a run without a failure hasn't tested what its scenario describes."""
+    # A hunt's random faults can break any command.
+    yield from (str(premise) for premise in run.unmet_premises if premise.cause != "command")
+    # The check "requests succeed" skips servers that don't listen, so it can't notice this.
+    conditions = (getattr(expected.check, "condition", None) for expected in run.scenario.expect)
+    read = {path.parts[:3] for condition in conditions if condition for path in condition.paths}
+    for flow in run.result.get("traffic", ()):
+        is_meant_to_fail = any(("flows", flow["name"], key) in read for key in _FLOW_ERRORS)
+        if flow["requests"] == flow["failed"] + flow["under_way"] and not is_meant_to_fail:
+            yield f"no request of the flow '{flow['name']}' succeeded"
+
+
+def run_scenario(scenario: Scenario, seed: int | None = None, *, digest: bool = True) -> RunOutcome:
+    """Run a scenario. `digest=False` saves the time for the digest.
+
+    Raises:
+        ScenarioError: the scenario can't be run.
+    """
+    try:
+        with planted(scenario.x_mutant or ""):
+            run = play(
+                scenario, seed=seed, digest=digest, planted=scenario.x_mutant, shares_objects=False
+            )
+    except (ScenarioError, Unsupported, FormationFailed):
+        raise
+    except Exception as error:
+        return RunOutcome("fail", (_bug(error),))
+    return outcome_of(run)
+
+
+def outcome_of(run: Run) -> RunOutcome:
+    """Return the result of a run."""
+    result = run.result
+    at = round(result["simulated_seconds"] * 1e9)
+    return RunOutcome(run.verdict, _failures(run), run.digest, at, result["events"], run)
+
+
+def _failures(run: Run) -> tuple[Failure, ...]:
+    broken = [
+        Failure(
+            "invariant", invariant.name, invariant.violations[0].message, invariant.violations[0].at
+        )
+        for invariant in run.invariants
+        if invariant.violations
+    ]
+    missed = [
+        Failure("expectation", expectation.name, expectation.message, expectation.at)
+        for expectation in run.expectations
+        if expectation.verdict == "fail"
+    ]
+    raised = [
+        Failure("bug", f"simswarm can check that {invariant.name}", invariant.stopped)
+        for invariant in run.invariants
+        if invariant.has_raised
+    ]
+    return (*sorted(broken, key=_moment), *raised, *sorted(missed, key=_moment))
+
+
+def _moment(failure: Failure) -> tuple[bool, int]:
+    return failure.at is None, failure.at or 0
+
+
+def _bug(error: Exception) -> Failure:
+    last = traceback.extract_tb(error.__traceback__)[-1]
+    place = f"{Path(last.filename).name}, {last.name}"
+    return Failure("bug", f"simswarm does not break ({type(error).__name__})", f"{error} ({place})")

@@ -1,0 +1,91 @@
+"""Tests a user's Raft, or another replicated state machine, in the simulator with random faults.
+
+from simswarm import lab
+
+class MyNode:
+    def __init__(self, setup: lab.Setup): …
+    def step(self, given, now): …          # -> [lab.Send(…), lab.Save(…), …]
+
+print(lab.hunt(MyNode, members=3, seeds=200))
+
+Reading order: `vocabulary` (the inputs and effects of a node), `adapter` (their translation for the
+simulator), `watching` and `sharing` (the checks), `clients`, `recovery`, `run` (one run),
+`assumptions`, `planning`, `search`, `recorder`, `finding`, `report`. `programs` runs members as
+real processes, and `grading` grades hand-ins. `process` runs unmodified Python programs. `students`
+holds three Rafts with one mistake each, and an adapter for them.
+"""
+
+import importlib
+from typing import TYPE_CHECKING, Any
+
+from simswarm.hunt.register_commands import Command as Command
+from simswarm.lab.registers import Registers as Registers
+from simswarm.lab.vocabulary import Answer as Answer
+from simswarm.lab.vocabulary import Effect as Effect
+from simswarm.lab.vocabulary import Input as Input
+from simswarm.lab.vocabulary import Message as Message
+from simswarm.lab.vocabulary import Node as Node
+from simswarm.lab.vocabulary import NotLeader as NotLeader
+from simswarm.lab.vocabulary import PeerLost as PeerLost
+from simswarm.lab.vocabulary import Request as Request
+from simswarm.lab.vocabulary import Save as Save
+from simswarm.lab.vocabulary import Saved as Saved
+from simswarm.lab.vocabulary import Send as Send
+from simswarm.lab.vocabulary import Setup as Setup
+from simswarm.lab.vocabulary import Start as Start
+from simswarm.lab.vocabulary import Stop as Stop
+from simswarm.lab.vocabulary import Timeout as Timeout
+from simswarm.lab.vocabulary import Timer as Timer
+from simswarm.lab.vocabulary import View as View
+
+if TYPE_CHECKING:
+    from simswarm.hunt.raft.plan import Plan as Plan
+    from simswarm.hunt.raft.run import Outcome as Outcome
+    from simswarm.lab.assumptions import Assumes as Assumes
+    from simswarm.lab.assumptions import Clients as Clients
+    from simswarm.lab.finding import Finding as Finding
+    from simswarm.lab.hosting import NotSimulated as NotSimulated
+    from simswarm.lab.planning import read_plan as read_plan
+    from simswarm.lab.process.maelstrom import maelstrom as maelstrom
+    from simswarm.lab.process.program import Process as Process
+    from simswarm.lab.process.program import Refused as Refused
+    from simswarm.lab.programs import program as program
+    from simswarm.lab.report import Report as Report
+    from simswarm.lab.run import play as play
+    from simswarm.lab.search import hunt as hunt
+    from simswarm.lab.search import shrink as shrink
+    from simswarm.lab.strategies import plans as plans
+    from simswarm.lab.students import VERSIONS as VERSIONS
+    from simswarm.lab.students import glued as glued
+
+_LAZY_MODULES = {
+    "Plan": "simswarm.hunt.raft.plan",
+    "Outcome": "simswarm.hunt.raft.run",
+    "read_plan": "simswarm.lab.planning",
+    "program": "simswarm.lab.programs",
+    "Report": "simswarm.lab.report",
+    "play": "simswarm.lab.run",
+    "hunt": "simswarm.lab.search",
+    "shrink": "simswarm.lab.search",
+    "plans": "simswarm.lab.strategies",
+    "Finding": "simswarm.lab.finding",
+    "Assumes": "simswarm.lab.assumptions",
+    "Clients": "simswarm.lab.assumptions",
+    "NotSimulated": "simswarm.lab.hosting",
+    "Process": "simswarm.lab.process.program",
+    "Refused": "simswarm.lab.process.program",
+    "maelstrom": "simswarm.lab.process.maelstrom",
+    "VERSIONS": "simswarm.lab.students",
+    "glued": "simswarm.lab.students",
+}
+"""Names that are loaded on first use: the process of a hand-in doesn't need the simulator."""
+
+
+def __getattr__(name: str) -> Any:
+    if name in _LAZY_MODULES:
+        return getattr(importlib.import_module(_LAZY_MODULES[name]), name)
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+
+
+def __dir__() -> list[str]:
+    return sorted([*globals(), *_LAZY_MODULES])

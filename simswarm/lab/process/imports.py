@@ -1,0 +1,215 @@
+"""Gives each boot its own copy of the program's modules.
+
+All members share the standard library, simswarm, packages with C extensions (Python can load those
+only once), and the adapter's module with the packages that it has imported outside `main`.
+"""
+
+from __future__ import annotations
+
+import dis
+import importlib.util
+import sys
+from builtins import __import__ as real_import
+from collections.abc import Iterator
+from functools import lru_cache
+from importlib import import_module as real_import_module
+from importlib.machinery import ExtensionFileLoader, ModuleSpec, SourceFileLoader
+from types import CodeType, FunctionType, ModuleType
+from typing import Any, NamedTuple, NoReturn
+
+from simswarm.lab.hosting import NotSimulated
+from simswarm.lab.process.scheduler import Calls, Scheduler
+from simswarm.lab.process.seam import Seam
+from simswarm.lab.process.threads import REAL_LOCKS
+
+EXTENSIONS = (
+    *("msgpack", "msgspec", "orjson", "ujson", "simplejson", "yaml", "cbor2", "lz4", "xxhash"),
+    *("cryptography", "markupsafe", "pydantic", "pydantic_core", "charset_normalizer"),
+    *("aiohttp", "frozenlist", "multidict", "propcache", "yarl", "tornado", "websockets"),
+)
+"""Packages whose C extensions only compute."""
+
+
+class Shared(NamedTuple):
+    """The code that isn't imported again at each boot."""
+
+    packages: frozenset[str]
+    adapter_modules: frozenset[str]
+    imported_early: tuple[str, ...]
+    """Packages that are shared only because the adapter has imported them outside `main`."""
+    locks: tuple[tuple[object, str], ...]
+    """The owners and names of the real locks in the adapter's module and in those packages."""
+    adapter: type
+
+
+def shared_code(adapter: type, extensions: tuple[str, ...]) -> Shared:
+    """Return the code that the members of an adapter share.
+
+    Raises:
+        NotSimulated: the adapter uses a C extension that isn't listed.
+    """
+    packages = {*sys.stdlib_module_names, "simswarm", *map(_package, (*EXTENSIONS, *extensions))}
+    own = {base.__module__ for base in adapter.__mro__ if _package(base.__module__) not in packages}
+    early = sorted(set(map(_package, _used_modules(adapter, own))) - packages)
+    for name, module in sys.modules.copy().items() if early else ():
+        loader = getattr(module, "__loader__", None) if _package(name) in early else None
+        if isinstance(loader, ExtensionFileLoader):
+            raise NotSimulated(f"lab: the C extension {name} isn't simulated; {_hint(name)}")
+    modules = [
+        one for name, one in sys.modules.copy().items() if name in own or _package(name) in early
+    ]
+    classes = [value for one in modules for value in vars(one).values() if isinstance(value, type)]
+    locks = tuple(
+        (owner, name)
+        for owner in dict.fromkeys([*modules, *classes, *adapter.__mro__])
+        for name, value in vars(owner).items()
+        if type(value) in REAL_LOCKS
+    )
+    return Shared(
+        frozenset((*packages, *early)), frozenset((*own, "__main__")), tuple(early), locks, adapter
+    )
+
+
+def _used_modules(adapter: type, own: set[str]) -> Iterator[str]:
+    """Yield the modules of all globals that a class uses, also through other code in `own`."""
+    pending: list[Any] = [adapter]
+    seen = {}
+    while pending:
+        item = pending.pop()
+        if id(item) in seen:
+            continue
+        seen[id(item)] = item
+        if isinstance(item, ModuleType):
+            yield item.__name__
+        elif not isinstance(item, type | FunctionType):
+            pending.append(type(item))
+        elif item.__module__ not in own:
+            yield item.__module__ or "builtins"
+        elif isinstance(item, type):
+            pending += [*item.__bases__, *vars(item).values()]
+        else:
+            pending += [item.__globals__.get(name) for name in _names(item.__code__)]
+
+
+def _names(code: CodeType) -> Iterator[str]:
+    for instruction in dis.get_instructions(code):
+        if instruction.opname in ("LOAD_GLOBAL", "LOAD_NAME"):
+            yield instruction.argval
+        elif isinstance(instruction.argval, CodeType):
+            yield from _names(instruction.argval)
+
+
+def _package(module: str) -> str:
+    return module.partition(".")[0]
+
+
+def _hint(module: str) -> str:
+    return (
+        f"if it has no IO, clocks or threads of its own, add {_package(module)!r} to `extensions`"
+    )
+
+
+class Imports:
+    """The modules of one boot. They are in `sys.modules` only during its steps."""
+
+    def __init__(self, shared: Shared, seam: Seam, scheduler: Scheduler) -> None:
+        self._shared, self._seam, self._scheduler = shared, seam, scheduler
+        self._packages: set[str] = set()
+        self._own: dict[str, ModuleType] = {}
+        self._hidden: dict[str, ModuleType] = {}
+        """The lab's own copies of the same packages."""
+        self._main = sys.modules["__main__"]
+        self._count = 0
+        """The size of `sys.modules` as long as `_own` is complete."""
+
+    def calls(self) -> Calls:
+        """Return the replacements for the standard library."""
+        return {
+            "builtins:__import__": self._import,
+            "importlib:import_module": self._import_module,
+            "importlib.machinery:SourceFileLoader.get_code": _get_code,
+            "importlib.machinery:ExtensionFileLoader.create_module": self._refuse_extension,
+        }
+
+    def enter(self) -> None:
+        """Put this boot's modules into `sys.modules`."""
+        for name in self._hidden:
+            sys.modules.pop(name, None)
+        self._main = sys.modules["__main__"]
+        sys.modules.update(self._own)
+        self._count = len(sys.modules)
+
+    def leave(self) -> None:
+        """Put the lab's modules back."""
+        if len(sys.modules) != self._count:
+            self._own = self._loaded(self._packages)
+        for name in self._own:
+            sys.modules.pop(name, None)
+        # a script that runs as `__main__` has replaced that module
+        if (main := sys.modules.get("__main__", self._main)) is not self._main:
+            self._own["__main__"] = main
+        sys.modules.update(self._hidden, __main__=self._main)
+
+    def take(self) -> dict[str, ModuleType]:
+        """Return this boot's modules, and forget them."""
+        own, self._own = self._own, {}
+        return own
+
+    def _loaded(self, packages: set[str]) -> dict[str, ModuleType]:
+        prefixes, shared = tuple(packages), self._shared.adapter_modules
+        return {
+            name: module
+            for name, module in sys.modules.copy().items()
+            if name.startswith(prefixes) and _package(name) in packages and name not in shared
+        }
+
+    def _import(
+        self, name: str, globals: Any = None, locals: Any = None, fromlist: Any = (), level: int = 0
+    ) -> ModuleType:
+        package = globals.get("__package__") if level else None
+        self._prepare(importlib.util.resolve_name("." * level + name, package), fromlist or ())
+        return real_import(name, globals, locals, fromlist, level)
+
+    def _import_module(self, name: str, package: str | None = None) -> ModuleType:
+        self._prepare(importlib.util.resolve_name(name, package), ())
+        return real_import_module(name, package)
+
+    def _prepare(self, name: str, parts: Any) -> None:
+        """Load a shared module with the real standard library, or hide the lab's other one."""
+        package = _package(name)
+        if package in self._shared.packages:
+            names = getattr(sys.modules.get(name), "__dict__", None)
+            if names is None or ("__path__" in names and not all(part in names for part in parts)):
+                self._import_shared(name, parts)
+        elif package not in self._packages and name not in self._shared.adapter_modules:
+            self._packages.add(package)
+            self._count = 0
+            for module in self._loaded({package}):
+                self._hidden[module] = sys.modules.pop(module)
+
+    def _import_shared(self, name: str, parts: Any) -> None:
+        path = sys.path
+        self.leave()
+        try:
+            with self._seam.lifted():
+                lab_path, sys.path = sys.path, path
+                try:
+                    real_import(name, fromlist=parts)
+                finally:
+                    sys.path = lab_path
+        finally:
+            self._hidden = self._loaded(self._packages)
+            self.enter()
+
+    def _refuse_extension(self, loader: object, spec: ModuleSpec) -> NoReturn:
+        self._scheduler.refuse(f"the C extension {spec.name}", _hint(spec.name))
+
+
+def _get_code(loader: SourceFileLoader, name: str) -> CodeType:
+    """Return a module's code without writing a `.pyc` file."""
+    return _compile(loader.path, loader.get_data(loader.path))
+
+
+@lru_cache(maxsize=2048)
+def _compile(path: str, source: bytes) -> CodeType:
+    return compile(source, path, "exec", dont_inherit=True)

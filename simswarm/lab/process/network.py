@@ -1,0 +1,328 @@
+"""Builds TCP and UDP from the lab's messages, which may be lost, repeated and reordered.
+
+Invariants:
+    I1. A connection delivers its bytes in order and at most once. Each has its own timer for
+        retransmissions, so an old connection may deliver after a newer one.
+    I2. Each end of a connection has a random id, so no segment reaches a later boot.
+
+Source: RFC 9293; the timeouts are those of `worlds/sim/network/streams.py`.
+Simplified: each `send` is one segment, there are no windows, and timeouts stop growing at 3.2 s.
+Not here: the socket API (`sockets.py`).
+"""
+
+from __future__ import annotations
+
+import errno
+import math
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from itertools import count
+from random import Random
+from typing import Any, Literal, TypeAlias
+
+import msgspec
+
+from simswarm.lab.process.scheduler import Scheduler
+from simswarm.lab.vocabulary import Send, Setup
+from simswarm.swarm.base.time import MILLISECOND, Duration
+from simswarm.swarm.base.values import Value
+from simswarm.worlds.sim.network.streams import RTO, SYN_TIMEOUT
+
+MAX_RTO = 16 * RTO
+"""Less than the 6 s that the lab's recovery allows for TCP."""
+MAX_RETRIES = 40
+"""Retransmissions until a connection times out: about two minutes."""
+CLOSE_DELAY = 30 * MILLISECOND
+"""Time until a killed peer's connections close, in which its last segments can arrive."""
+FREE_PACKETS, MAX_PACKETS = 200, 3000
+"""Packets in a row that take no time, and the number that counts as an endless loop."""
+Kind = Literal["connect", "accept", "data", "close", "ack", "reset"]
+Repeats = Literal["any", "reordered", "none"]
+"""The old datagrams that are delivered: also duplicates; each one once; none after a newer one."""
+
+
+def host_of(member: str) -> str:
+    """Return a member's IP address, from a range that no real network uses (RFC 5737)."""
+    return f"192.0.2.{member[1:]}"
+
+
+class Segment(Value, frozen=True, tag=1):
+    """A packet of TCP. `source` and `target` are the ids of the ends; segments count from 0."""
+
+    kind: Kind
+    source: int
+    target: int
+    number: int = 0
+    acknowledged: int = 0
+    data: bytes = b""
+    source_port: int = 0
+    port: int = 0
+
+
+class Datagram(Value, frozen=True, tag=2):
+    """A packet of UDP, numbered within the boot of its sender."""
+
+    boot: int
+    number: int
+    source_port: int
+    port: int
+    data: bytes
+
+
+Packet: TypeAlias = Segment | Datagram
+# msgspec accepts a union type as a value; mypy has no way to say that
+_packets: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(Packet)
+decode_packet: Callable[[bytes], Packet] = _packets.decode
+
+
+@dataclass(slots=True, eq=False, repr=False)
+class Connection:
+    """One end of a TCP connection."""
+
+    id: int
+    port: int
+    peer: str
+    peer_port: int
+    peer_id: int = 0
+    is_established: bool = False
+    data: bytearray = field(default_factory=bytearray)
+    """Bytes that the program hasn't read yet."""
+    has_ended: bool = False
+    """True if no more bytes will arrive."""
+    is_shut: bool = False
+    """True if no more bytes can be sent."""
+    is_closed: bool = False
+    error: int = 0
+    """An error number that the program hasn't got yet."""
+    sent: int = 0
+    received: int = 0
+    early: dict[int, Segment] = field(default_factory=dict)
+    unacknowledged: deque[tuple[Kind, int, bytes]] = field(default_factory=deque)
+    retries: int = 0
+    keepalive: Duration = 0
+    """The idle time after which the peer is probed; 0: never."""
+    has_read_end: bool = False
+    """True if a read has already returned the end of the stream."""
+
+    def is_settled(self) -> bool:
+        """Return True if the peer has acknowledged everything, or nothing more can be sent."""
+        return self.is_shut or not self.unacknowledged
+
+
+class Network:
+    """The connections and ports of one boot."""
+
+    def __init__(
+        self,
+        setup: Setup,
+        scheduler: Scheduler,
+        emit: Callable[[Send], None],
+        is_refusing: Callable[[str], bool],
+        repeats: Repeats,
+    ) -> None:
+        """`is_refusing` tells if a member's machine can be reached, but its process is dead."""
+        self.name, self.members = setup.name, setup.members
+        self.listeners: dict[int, deque[Connection]] = {}
+        """Port → its connections that the program hasn't accepted yet."""
+        self.receivers: dict[int, Callable[[str, Datagram], None]] = {}
+        self._scheduler, self._emit, self._is_refusing = scheduler, emit, is_refusing
+        self._repeats = repeats
+        self._random = Random(setup.random.getrandbits(64))
+        self._boot, self._numbers = self._new_id(), count()
+        self._connections: dict[int, Connection] = {}
+        self._timers: dict[Connection, int] = {}
+        self._owed_acks: dict[Connection, None] = {}
+        self._seen_connects: set[int] = set()
+        self._seen_datagrams: set[tuple[int, int]] = set()
+        self._newest_datagrams: dict[int, int] = {}
+
+    # ── called by sockets ────────────────────────────────────────────────────────────────────
+
+    def send_datagram(self, source_port: int, peer: str, port: int, data: bytes) -> None:
+        self._scheduler.note_io()
+        self._post(peer, Datagram(self._boot, next(self._numbers), source_port, port, data))
+
+    def connect(self, port: int, peer: str, peer_port: int) -> Connection:
+        connection = self._add(port, peer, peer_port)
+        self.send(connection, "connect")
+        if self._is_refusing(peer):
+            self._set_timer(connection, MILLISECOND)
+        return connection
+
+    def pair(self) -> tuple[Connection, Connection]:
+        """Return both ends of a connection within this machine."""
+        one, other = self._add(0, self.name, 0), self._add(0, self.name, 0)
+        one.peer_id, other.peer_id = other.id, one.id
+        one.is_established = other.is_established = True
+        return one, other
+
+    def send(self, connection: Connection, kind: Kind, data: bytes = b"") -> None:
+        """Send a segment, and repeat it until it is acknowledged."""
+        number, connection.sent = connection.sent, connection.sent + 1
+        if not connection.unacknowledged:
+            self._set_timer(connection, RTO if connection.is_established else SYN_TIMEOUT)
+        connection.unacknowledged.append((kind, number, data))
+        self._transmit(connection, kind, number, data)
+
+    def shut(self, connection: Connection) -> None:
+        """Tell the peer that no more bytes follow."""
+        if not connection.is_shut:
+            connection.is_shut = True
+            self.send(connection, "close")
+
+    def close(self, connection: Connection) -> None:
+        connection.is_closed = True
+        if connection.is_established and not connection.data:
+            self.shut(connection)
+        else:
+            self._reset(connection)
+
+    def keep_alive(self, connection: Connection, idle: Duration) -> None:
+        connection.keepalive = idle
+        if not connection.unacknowledged and connection.id in self._connections:
+            self._set_timer(connection, idle)
+
+    # ── called by the lab ────────────────────────────────────────────────────────────────────
+
+    @property
+    def deadline(self) -> float:
+        """The time of the next retransmission."""
+        return min(self._timers.values(), default=math.inf)
+
+    def retransmit(self) -> None:
+        """Handle the connections whose timers have expired."""
+        for connection in [one for one, at in self._timers.items() if at <= self._scheduler.now]:
+            if self._is_refusing(connection.peer):
+                self._drop(connection, 0 if connection.is_established else errno.ECONNREFUSED)
+            elif connection.retries >= MAX_RETRIES:
+                self._drop(connection, errno.ETIMEDOUT)
+            elif not connection.unacknowledged:
+                self.send(connection, "data")  # a peer that has lost the connection resets it
+            else:
+                connection.retries += 1
+                backoff = min(RTO << connection.retries, MAX_RTO)
+                self._set_timer(connection, backoff if connection.is_established else SYN_TIMEOUT)
+                for segment in list(connection.unacknowledged):
+                    self._transmit(connection, *segment)
+
+    def acknowledge(self) -> None:
+        """Acknowledge the segments that the program hasn't answered."""
+        for connection in list(self._owed_acks):
+            self._transmit(connection, "ack")
+
+    def on_peer_killed(self, peer: str, now: int) -> None:
+        for connection in self._connections.values():
+            if connection.peer == peer:
+                self._timers[connection] = now + CLOSE_DELAY
+
+    def break_connections(self, peer: str) -> None:
+        for connection in list(self._connections.values()):
+            if connection.peer == peer:
+                self._drop(connection, errno.ECONNRESET)
+
+    def receive(self, peer: str, packet: Packet) -> None:
+        if isinstance(packet, Datagram):
+            if packet.port in self.receivers and self._admit(packet):
+                self._scheduler.note_io()
+                self.receivers[packet.port](peer, packet)
+        elif packet.kind == "connect" and packet.port in self.listeners:
+            self._on_connect(peer, packet)
+        elif connection := self._connections.get(packet.target):
+            self._on_segment(connection, packet)
+        elif packet.kind not in ("reset", "ack"):
+            self._post(peer, Segment("reset", packet.target, packet.source))
+
+    # ── the protocol ─────────────────────────────────────────────────────────────────────────
+
+    def _admit(self, datagram: Datagram) -> bool:
+        """Note a datagram, and return False if it is an old one that must not be delivered."""
+        boot, number = datagram.boot, datagram.number
+        if self._repeats == "reordered" and (boot, number) in self._seen_datagrams:
+            return False
+        if self._repeats == "none" and number <= self._newest_datagrams.get(boot, -1):
+            return False
+        self._seen_datagrams.add((boot, number))
+        self._newest_datagrams[boot] = number
+        return True
+
+    def _on_connect(self, peer: str, segment: Segment) -> None:
+        if segment.source not in self._seen_connects:
+            self._seen_connects.add(segment.source)
+            connection = self._add(segment.port, peer, segment.source_port)
+            connection.peer_id, connection.received = segment.source, 1
+            self.send(connection, "accept")
+
+    def _on_segment(self, connection: Connection, segment: Segment) -> None:
+        if connection.peer_id not in (0, segment.source):
+            return  # the answer to a duplicate of our `connect`
+        if segment.kind == "reset":
+            code = errno.ECONNRESET if connection.is_established else errno.ECONNREFUSED
+            self._drop(connection, 0 if connection.has_ended else code)
+            return
+        is_incoming = not connection.is_established and connection.peer_id
+        has_no_listener = is_incoming and connection.port not in self.listeners
+        is_new_data = segment.data and segment.number >= connection.received
+        if has_no_listener or (connection.is_closed and is_new_data):
+            self._reset(connection)
+            return
+        if is_incoming:
+            self.listeners[connection.port].append(connection)
+        connection.is_established, connection.peer_id = True, segment.source
+        pending = connection.unacknowledged
+        while pending and pending[0][1] < segment.acknowledged:
+            pending.popleft()
+            connection.retries = 0
+            self._set_timer(connection, RTO if pending else connection.keepalive)
+        if segment.kind != "ack":
+            self._deliver(connection, segment)
+        if connection.is_closed and connection.has_ended and not pending:
+            self._drop(connection, 0)
+
+    def _deliver(self, connection: Connection, segment: Segment) -> None:
+        self._owed_acks[connection] = None
+        if segment.number >= connection.received:
+            connection.early[segment.number] = segment
+        while following := connection.early.pop(connection.received, None):
+            self._scheduler.note_io()
+            connection.received += 1
+            connection.data += following.data
+            connection.has_ended |= following.kind == "close"
+        if connection.peer == self.name:
+            self._transmit(connection, "ack")
+
+    def _transmit(self, end: Connection, kind: Kind, number: int = 0, data: bytes = b"") -> None:
+        self._owed_acks.pop(end, None)
+        ports = end.port, end.peer_port
+        self._post(end.peer, Segment(kind, end.id, end.peer_id, number, end.received, data, *ports))
+
+    def _post(self, peer: str, packet: Packet) -> None:
+        if peer == self.name:
+            self.receive(peer, packet)
+        else:
+            self._emit(Send(peer, msgspec.msgpack.encode(packet)))
+
+    def _add(self, port: int, peer: str, peer_port: int) -> Connection:
+        connection = Connection(self._new_id(), port, peer, peer_port)
+        self._connections[connection.id] = connection
+        return connection
+
+    def _new_id(self) -> int:
+        return self._random.randrange(1, 1 << 62)
+
+    def _reset(self, connection: Connection) -> None:
+        if connection.peer_id and connection.id in self._connections:
+            self._transmit(connection, "reset")
+        self._drop(connection, 0)
+
+    def _drop(self, connection: Connection, error: int) -> None:
+        connection.error, connection.has_ended, connection.is_shut = error, True, True
+        self._connections.pop(connection.id, None)
+        self._timers.pop(connection, None)
+
+    def _set_timer(self, connection: Connection, after: Duration) -> None:
+        """Start a connection's timer; 0 stops it."""
+        if after:
+            self._timers[connection] = self._scheduler.now + after
+        else:
+            self._timers.pop(connection, None)

@@ -1,0 +1,241 @@
+"""Redirects the standard library to the simulated machine that is taking a step.
+
+During a run, each function that a machine's `calls` name is replaced by a switch, also in modules
+that have imported it by name. The switch calls the original for the lab and for other real threads.
+
+Invariants:
+    I1. When a run ends, in whatever way, every name is as it was.
+    I2. The exception of a signal's handler, such as Ctrl-C, ends the program's step. It is raised
+        in the lab, when no name is half replaced.
+"""
+
+from __future__ import annotations
+
+import signal
+import sys
+import threading
+from abc import ABCMeta
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import partial, reduce
+from types import FunctionType, ModuleType, WrapperDescriptorType
+from typing import Any
+
+from simswarm.lab.process.scheduler import Calls, Scheduler
+
+Variable = tuple[object, str, object]
+"""A module or another object, the name of an attribute, and a value for it."""
+_INHERITED = object()
+_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGALRM, signal.SIGVTALRM)
+_UNTOUCHED = ("simswarm", "importlib", "_frozen_importlib", "_frozen_importlib_external")
+"""Packages in which imported names keep their originals."""
+_BINDING_EARLY = ("glob", "sched", "tempfile", "multiprocessing.connection")
+"""Modules whose classes have system calls as static methods, or as defaults of arguments."""
+
+
+class _Active(threading.local):
+    calls: Calls | None = None
+
+
+# A process has one standard library, so this state can't belong to a run.
+_active = _Active()
+_one_run = threading.Lock()
+
+
+@dataclass(frozen=True, slots=True)
+class _Switch:
+    name: str
+    real: Any
+
+    def call(self, /, *args: Any, **kwargs: Any) -> Any:
+        calls = _active.calls
+        return (self.real if calls is None else calls[self.name])(*args, **kwargs)
+
+
+def _replacement(name: str, owner: object, real: Any, simulated: Any) -> Any:
+    """Return the object that stands for a function, method or class during a run."""
+    call = _Switch(name, real).call  # like a built-in function, it is no method in a class
+    if isinstance(owner, type):
+        is_method = isinstance(real, FunctionType | WrapperDescriptorType)
+        return (lambda *args, **kwargs: call(*args, **kwargs)) if is_method else call
+    if not isinstance(real, type):
+        return call
+    base = simulated.func if isinstance(simulated, partial) else simulated
+    return _class_switch(name, real, base if isinstance(base, type) else _Refused)
+
+
+class _Refused:
+    """The base of a class whose replacement is a function that ends the run."""
+
+
+def _class_switch(name: str, real: type, base: Any) -> type:
+    """Return a class that can be called, extended and used in `isinstance` like the real one."""
+
+    class Meta(ABCMeta):
+        def __call__(cls, *args: Any, **kwargs: Any) -> Any:
+            if _active.calls is None:
+                return real(*args, **kwargs)
+            if base is _Refused:
+                return _active.calls[name]()
+            return super().__call__(*args, **kwargs)
+
+        def __instancecheck__(cls, item: object) -> bool:
+            return isinstance(item, (real, base)) if cls is switch else cls in type(item).__mro__
+
+        def __subclasscheck__(cls, other: type) -> bool:
+            # Not `issubclass`: an abstract `base` asks its subclasses, including this class.
+            parents = (real, base) if cls is switch else (cls,)
+            return any(parent in other.__mro__ for parent in parents)
+
+    def initialize(self: object, *args: Any, **kwargs: Any) -> None:
+        """Pass the machine's own first arguments to the simulated class."""
+        assert _active.calls is not None
+        base.__init__(self, *getattr(_active.calls[name], "args", ()), *args, **kwargs)
+
+    attributes: dict[str, Any] = {"__module__": real.__module__}
+    if base is _Refused:
+        # subclasses of the real class call its `__init__` by this name
+        attributes["__init__"] = _Switch(name, vars(real)["__init__"]).call
+    elif base.__init__ is not object.__init__:
+        attributes["__init__"] = initialize
+    switch = Meta(real.__name__, (base,), attributes)
+    return switch
+
+
+def _exchange(variables: list[Variable]) -> None:
+    """Set the variables, and keep their former values in their place."""
+    for position, (owner, name, value) in enumerate(variables):
+        variables[position] = owner, name, getattr(owner, name)
+        setattr(owner, name, value)
+
+
+class Seam:
+    """The changes of the standard library during one run."""
+
+    def __init__(self) -> None:
+        self._calls: Calls = {}
+        self._changes: list[tuple[object, str, object, object]] = []
+        """The owner, name, original and replacement of each changed attribute."""
+        self._by_original: dict[int, object] = {}
+        self._known_modules: set[str] = set()
+        self._scheduler: Scheduler | None = None
+        self._variables: list[Variable] = []
+        self._interrupt: BaseException | None = None
+
+    @contextmanager
+    def run(self) -> Iterator[None]:
+        """Allow `enter` in this block, and restore the standard library after it."""
+        is_main = threading.current_thread() is threading.main_thread()
+        handlers = {number: signal.getsignal(number) for number in _SIGNALS if is_main}
+        with _one_run:
+            try:
+                for number, handler in handlers.items():
+                    if callable(handler):
+                        signal.signal(number, partial(self._on_signal, handler))
+                yield
+            finally:
+                self._restore()
+                for number, handler in handlers.items():
+                    if callable(handler):
+                        signal.signal(number, handler)
+                self.raise_interrupt()
+
+    def raise_interrupt(self) -> None:
+        """Raise the exception of a signal that has arrived."""
+        if self._interrupt is not None:
+            interrupt, self._interrupt = self._interrupt, None
+            raise interrupt
+
+    def originals(self) -> dict[int, object]:
+        """Return the replaced functions and classes, by the ids of their replacements."""
+        return {id(replacement): original for _, _, original, replacement in self._changes}
+
+    def enter(self, calls: Calls, variables: list[Variable], scheduler: Scheduler) -> None:
+        """Give the standard library to a machine."""
+        if not self._calls:
+            self._calls = calls
+            self._replace()
+        _exchange(variables)
+        _active.calls, self._variables, self._scheduler = calls, variables, scheduler
+
+    def leave(self) -> None:
+        """Take the standard library back from the machine."""
+        _active.calls = self._scheduler = None
+        _exchange(self._variables)
+
+    @contextmanager
+    def lifted(self) -> Iterator[None]:
+        """Use the real standard library within a step, to import a module that outlives the run."""
+        calls, scheduler = _active.calls, self._scheduler
+        assert calls is not None
+        assert scheduler is not None
+        self.leave()
+        self._restore()
+        try:
+            yield
+        finally:
+            self._replace()
+            self.enter(calls, self._variables, scheduler)
+
+    def _on_signal(self, handler: Callable[..., object], number: int, frame: object) -> None:
+        calls, _active.calls = _active.calls, None
+        try:
+            handler(number, frame)
+            return
+        except BaseException as error:
+            self._interrupt = error.with_traceback(None)
+        finally:
+            _active.calls = calls
+        if calls and self._scheduler and self._scheduler.is_in_thread:
+            self._scheduler.abort(self._interrupt)
+
+    def _replace(self) -> None:
+        new = {
+            name: one for name, one in sys.modules.copy().items() if name not in self._known_modules
+        }
+        self._known_modules.update(new)
+        for name, simulated in self._calls.items():
+            module, _, path = name.partition(":")
+            *classes, attribute = path.split(".")
+            if new.get(module) is None:
+                continue
+            owner = reduce(getattr, classes, new[module])
+            if (real := getattr(owner, attribute, None)) is not None:
+                replacement = _replacement(name, owner, real, simulated)
+                original = vars(owner).get(attribute, _INHERITED)
+                self._changes.append((owner, attribute, original, replacement))
+                if not classes:
+                    self._by_original[id(real)] = replacement
+        for name, one in new.items():
+            if type(one) is ModuleType and name.partition(".")[0] not in _UNTOUCHED:
+                self._add_imported_names(one)
+            if name in _BINDING_EARLY:
+                self._add_bound_calls(one)
+        for target, attribute, _, replacement in self._changes:
+            setattr(target, attribute, replacement)
+
+    def _add_imported_names(self, module: ModuleType) -> None:
+        names, replacements = vars(module), self._by_original
+        is_python = "__builtins__" in names
+        if is_python and not replacements.keys().isdisjoint(map(id, names.values())):
+            for name, value in list(names.items()):
+                if id(value) in replacements:
+                    self._changes.append((module, name, value, replacements[id(value)]))
+
+    def _add_bound_calls(self, module: ModuleType) -> None:
+        replacements = self._by_original
+        for owner in (value for value in vars(module).values() if isinstance(value, type)):
+            for name, method in vars(owner).items():
+                if isinstance(method, staticmethod) and id(method.__func__) in replacements:
+                    self._changes.append((owner, name, method, replacements[id(method.__func__)]))
+                elif isinstance(method, FunctionType) and (old := method.__defaults__):
+                    new = tuple(replacements.get(id(value), value) for value in old)
+                    self._changes.append((method, "__defaults__", old, new))
+
+    def _restore(self) -> None:
+        for owner, name, original, _ in self._changes:
+            if original is _INHERITED:
+                delattr(owner, name)
+            else:
+                setattr(owner, name, original)

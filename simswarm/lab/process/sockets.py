@@ -1,0 +1,467 @@
+"""Simulates the module `socket`: TCP and UDP over IPv4, and the names of the members.
+
+Not here: the protocols (`network.py`).
+"""
+
+from __future__ import annotations
+
+import errno
+import math
+import socket
+import stat
+from collections import deque
+from contextlib import suppress
+from functools import partial
+from ipaddress import IPv4Address
+from itertools import cycle
+from select import POLLERR, POLLIN, POLLOUT
+from socket import AF_INET, SOCK_DGRAM, SOCK_STREAM, SOL_SOCKET
+from socket import socket as real_socket
+from typing import Any, Self
+
+from simswarm.lab.process.descriptors import Descriptor, Descriptors, os_error
+from simswarm.lab.process.network import (
+    FREE_PACKETS,
+    MAX_PACKETS,
+    Connection,
+    Datagram,
+    Network,
+    host_of,
+)
+from simswarm.lab.process.scheduler import Calls
+from simswarm.swarm.base.time import SECOND
+
+Address = tuple[str, int]
+ANY_HOST, LOOPBACK = "0.0.0.0", "127.0.0.1"
+MAX_DATAGRAM = 65_507
+SENDS_PER_PAUSE = 10
+KEEPALIVE_SECONDS = 7200
+"""Source: Linux net.ipv4.tcp_keepalive_time."""
+
+
+class Sockets:
+    """The state that the sockets of one boot share."""
+
+    def __init__(self, network: Network, descriptors: Descriptors) -> None:
+        self.network, self.descriptors = network, descriptors
+        self.default_timeout: float | None = None
+        self.ephemeral_ports = cycle(range(32768, 61000))
+        self._members = {host_of(name): name for name in network.members}
+
+    def calls(self) -> Calls:
+        """Return the replacements for the standard library."""
+        return {
+            "socket:socket": partial(Socket, self),
+            "socket:socketpair": self._pair,
+            "socket:gethostname": lambda: self.network.name,
+            "socket:gethostbyname": self.resolve,
+            "socket:gethostbyname_ex": lambda host: (host, [], [self.resolve(host)]),
+            "socket:gethostbyaddr": lambda host: (self.member_at(host), [], [self.resolve(host)]),
+            "socket:getaddrinfo": self._getaddrinfo,
+            "socket:getnameinfo": lambda address, flags: (address[0], str(address[1])),
+            "socket:getdefaulttimeout": lambda: self.default_timeout,
+            "socket:setdefaulttimeout": partial(setattr, self, "default_timeout"),
+        }
+
+    def resolve(self, host: str | bytes | None) -> str:
+        """Return the IP address of a host."""
+        name = host.decode() if isinstance(host, bytes) else host or ANY_HOST
+        if name in self._members:
+            return name
+        if name in self.network.members:
+            return host_of(name)
+        aliases = {"localhost": LOOPBACK, "<broadcast>": "255.255.255.255"}
+        with suppress(ValueError):
+            return str(IPv4Address(aliases.get(name, name)))
+        raise socket.gaierror(socket.EAI_NONAME, f"{name} is not a member in the lab")
+
+    def member_at(self, host: str) -> str:
+        """Return the member that has this name or address."""
+        address = self.resolve(host)
+        if address == ANY_HOST or address.startswith("127."):
+            return self.network.name
+        if address in self._members:
+            return self._members[address]
+        if address.endswith(".255") or IPv4Address(address).is_multicast:
+            self.descriptors.scheduler.refuse("broadcast or multicast")
+        raise OSError(errno.ENETUNREACH, f"{host} is not a member in the lab")
+
+    def adopt(self, connection: Connection, family: int = AF_INET) -> Socket:
+        """Return a socket for an established connection."""
+        endpoint = _Endpoint(self, family, SOCK_STREAM)
+        endpoint.connection = connection
+        endpoint.address = host_of(self.network.name), connection.port
+        endpoint.peer = host_of(connection.peer), connection.peer_port
+        return Socket(self, fileno=self.descriptors.add(endpoint))
+
+    def _pair(self, family: int = socket.AF_UNIX, type: int = SOCK_STREAM, proto: int = 0) -> Any:
+        if type != SOCK_STREAM:
+            self.descriptors.scheduler.refuse("a socketpair of datagrams")
+        return tuple(self.adopt(end, family) for end in self.network.pair())
+
+    def _getaddrinfo(
+        self, host: Any, port: Any, family: int = 0, type: int = 0, proto: int = 0, flags: int = 0
+    ) -> list[Any]:
+        if family not in (socket.AF_UNSPEC, AF_INET):
+            raise socket.gaierror(socket.EAI_FAMILY, "members in the lab have only IPv4")
+        address = self.resolve(host), int(port or 0)
+        kinds = (SOCK_STREAM, socket.IPPROTO_TCP), (SOCK_DGRAM, socket.IPPROTO_UDP)
+        return [(AF_INET, kind, number, "", address) for kind, number in kinds if type in (0, kind)]
+
+
+class _Endpoint(Descriptor):
+    """A socket as the kernel has it; several descriptors may stand for it."""
+
+    kind = stat.S_IFSOCK
+
+    def __init__(self, sockets: Sockets, family: int, type: int) -> None:
+        self._sockets, self._network = sockets, sockets.network
+        self.family, self.type = socket.AddressFamily(family), socket.SocketKind(type)
+        self.timeout = sockets.default_timeout
+        self.address: Address = ANY_HOST, 0
+        self.peer: Address | None = None
+        self.connection: Connection | None = None
+        self.backlog: deque[Connection] | None = None
+        self.datagrams: deque[tuple[bytes, Address]] = deque()
+        self.options: dict[tuple[int, int], Any] = {}
+
+    def bind(self, host: str, port: int) -> None:
+        port = port or next(self._sockets.ephemeral_ports)
+        used = self._network.receivers if self.type == SOCK_DGRAM else self._network.listeners
+        if port in used:
+            raise os_error(errno.EADDRINUSE)
+        self.address = host, port
+        if self.type == SOCK_DGRAM:
+            self._network.receivers[port] = self._on_datagram
+
+    def port(self) -> int:
+        """Return the socket's port, after binding it to a free one if it has none."""
+        if not self.address[1]:
+            self.bind(host_of(self._network.name), 0)
+        return self.address[1]
+
+    def _on_datagram(self, peer: str, datagram: Datagram) -> None:
+        if self.peer is None or self.peer[1] == datagram.source_port:
+            self.datagrams.append((datagram.data, (host_of(peer), datagram.source_port)))
+
+    def events(self) -> int:
+        if connection := self.connection:
+            if connection.has_ended:
+                return POLLIN | POLLOUT | (POLLERR if connection.error else 0)
+            readable = POLLIN if connection.data else 0
+            return readable | (POLLOUT if connection.is_established else 0)
+        if self.backlog is not None:
+            return POLLIN if self.backlog else 0
+        return POLLOUT | (POLLIN if self.datagrams or self.type == SOCK_STREAM else 0)
+
+    def take_error(self) -> int:
+        if self.connection is None:
+            return 0
+        error, self.connection.error = self.connection.error, 0
+        return error
+
+    def read(self, size: int) -> bytes:
+        return self.receive(size, peeks=False)[0]
+
+    def receive(self, size: int, *, peeks: bool) -> tuple[bytes, Address | None]:
+        scheduler = self._sockets.descriptors.scheduler
+        if self.datagrams or (self.connection and self.connection.data):
+            scheduler.current().sends = 0
+        if self.type == SOCK_DGRAM:
+            data, source = self.datagrams[0] if peeks else self.datagrams.popleft()
+            return data[:size], source
+        if self.connection is None:
+            raise os_error(errno.ENOTCONN)
+        data = bytes(self.connection.data[:size])
+        if not data and self.connection.error:
+            raise os_error(self.take_error())
+        if not data:
+            # A loop that ignores the end of the stream and keeps sending ends only by the peer's
+            # reset, which needs time to arrive.
+            if self.connection.has_read_end:
+                scheduler.pause(self.connection.is_settled)
+            self.connection.has_read_end = True
+        elif not peeks:
+            del self.connection.data[:size]
+        return data, None
+
+    def write(self, data: bytes) -> None:
+        connection, scheduler = self.connection, self._sockets.descriptors.scheduler
+        scheduler.spin()
+        if data and connection and connection.is_established and not connection.is_shut:
+            self._pace()
+        if self.type == SOCK_DGRAM:
+            self.send_datagram(data, self.peer)
+        elif connection is None or connection.is_shut:
+            raise os_error(self.take_error() or errno.EPIPE)
+        elif not connection.is_established:
+            raise os_error(errno.EAGAIN)
+        elif data:
+            scheduler.note_io()
+            self._network.send(connection, "data", data)
+
+    def send_datagram(self, data: bytes, target: Address | None) -> None:
+        if target is None:
+            raise os_error(errno.EDESTADDRREQ)
+        if len(data) > MAX_DATAGRAM:
+            raise os_error(errno.EMSGSIZE)
+        member = self._sockets.member_at(target[0])
+        self._pace()
+        self._network.send_datagram(self.port(), member, target[1], data)
+
+    def _pace(self) -> None:
+        """Pause a thread that keeps sending, or no response or reset could ever end its loop."""
+        if self.family != AF_INET:  # asyncio wakes its loop through a socketpair.
+            return
+        scheduler, connection = self._sockets.descriptors.scheduler, self.connection
+        thread = scheduler.current()
+        if connection and thread.sends >= MAX_PACKETS:
+            # Block as on a full send buffer: it is a flood only if the peer accepts the data.
+            scheduler.pause(
+                connection.is_settled, math.inf if self.timeout is None else self.timeout
+            )
+            if not connection.is_settled():
+                thread.sends = 0
+                raise TimeoutError("timed out") if self.timeout else os_error(errno.EAGAIN)
+        if thread.sends >= FREE_PACKETS and thread.sends % SENDS_PER_PAUSE == 0:
+            scheduler.pause()
+        thread.sends = 0 if connection and connection.is_shut else thread.sends + 1
+
+    def close(self) -> None:
+        if self.connection is not None:
+            self._network.close(self.connection)
+        elif self.type == SOCK_DGRAM:
+            self._network.receivers.pop(self.address[1], None)
+        elif self.backlog is not None:
+            for connection in self._network.listeners.pop(self.address[1], ()):
+                self._network.close(connection)
+
+
+class Socket:
+    """A `socket.socket`."""
+
+    _fileno = -1
+    makefile = real_socket.makefile
+
+    def __init__(
+        self,
+        sockets: Sockets,
+        family: int = AF_INET,
+        type: int = SOCK_STREAM,
+        proto: int = 0,
+        fileno: int | None = None,
+    ) -> None:
+        self._sockets, self._descriptors = sockets, sockets.descriptors
+        self._scheduler = sockets.descriptors.scheduler
+        self._io_refs, self._closed = 0, False
+        if fileno is None:
+            kind = type & ~(socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
+            if family == socket.AF_INET6:
+                raise os_error(errno.EAFNOSUPPORT)
+            if family != AF_INET or kind not in (SOCK_STREAM, SOCK_DGRAM):
+                self._scheduler.refuse("a socket other than TCP or UDP")
+            fileno = self._descriptors.add(_Endpoint(sockets, family, kind))
+        self._fileno = self._hash = fileno
+        self.family, self.type, self.proto = self._endpoint.family, self._endpoint.type, proto
+        if type & socket.SOCK_NONBLOCK:
+            self.setblocking(False)
+
+    @property
+    def _endpoint(self) -> _Endpoint:
+        endpoint = self._descriptors[self._fileno]
+        if not isinstance(endpoint, _Endpoint):
+            raise os_error(errno.ENOTSOCK)
+        return endpoint
+
+    def __hash__(self) -> int:
+        return self._hash
+
+    def __getattr__(self, name: str) -> Any:
+        if not name.startswith("_") and hasattr(real_socket, name):
+            self._scheduler.refuse(f"socket.{name}")
+        raise AttributeError(f"'socket' object has no attribute {name!r}")
+
+    # ── settings ─────────────────────────────────────────────────────────────────────────────
+
+    def fileno(self) -> int:
+        return self._fileno
+
+    def settimeout(self, timeout: float | None) -> None:
+        self._endpoint.timeout = timeout
+
+    def gettimeout(self) -> float | None:
+        return self._endpoint.timeout
+
+    def setblocking(self, flag: bool) -> None:
+        self.settimeout(None if flag else 0.0)
+
+    def getblocking(self) -> bool:
+        return self.gettimeout() != 0
+
+    def set_inheritable(self, inheritable: bool) -> None:
+        pass
+
+    def setsockopt(self, level: int, option: int, value: Any) -> None:
+        if (level, option) == (SOL_SOCKET, socket.SO_RCVTIMEO):
+            self._scheduler.refuse("SO_RCVTIMEO", "use settimeout")
+        self._endpoint.options[level, option] = value
+        self._keep_alive()
+
+    def getsockopt(self, level: int, option: int) -> Any:
+        if (level, option) == (SOL_SOCKET, socket.SO_ERROR):
+            return self._endpoint.take_error()
+        return self._endpoint.options.get((level, option), 0)
+
+    def _keep_alive(self) -> None:
+        connection = self._endpoint.connection
+        if connection and self.getsockopt(SOL_SOCKET, socket.SO_KEEPALIVE):
+            idle = self.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) or KEEPALIVE_SECONDS
+            self._sockets.network.keep_alive(connection, idle * SECOND)
+
+    def getsockname(self) -> Address:
+        return self._endpoint.address
+
+    def getpeername(self) -> Address:
+        peer, connection = self._endpoint.peer, self._endpoint.connection
+        if peer is None or (connection and not connection.is_established):
+            raise os_error(errno.ENOTCONN)
+        return peer
+
+    # ── connections ──────────────────────────────────────────────────────────────────────────
+
+    def bind(self, address: Address) -> None:
+        host, port = address
+        if self._sockets.member_at(host) != self._sockets.network.name:
+            raise os_error(errno.EADDRNOTAVAIL)
+        self._endpoint.bind(self._sockets.resolve(host), _valid_port(port))
+
+    def listen(self, backlog: int = 0) -> None:
+        endpoint = self._endpoint
+        endpoint.backlog = self._sockets.network.listeners.setdefault(endpoint.port(), deque())
+
+    def accept(self) -> tuple[Socket, Address]:
+        endpoint = self._endpoint
+        self._descriptors.wait_readable(endpoint, endpoint.timeout)
+        if endpoint.backlog is None:
+            raise os_error(errno.EINVAL)
+        accepted = self._sockets.adopt(endpoint.backlog.popleft())
+        for (level, option), value in endpoint.options.items():
+            accepted.setsockopt(level, option, value)
+        return accepted, accepted.getpeername()
+
+    def connect(self, address: Address) -> None:
+        endpoint, (host, port) = self._endpoint, address
+        self._scheduler.spin()
+        if (old := endpoint.connection) and (old.is_established or not old.has_ended):
+            raise os_error(errno.EISCONN if old.is_established else errno.EALREADY)
+        endpoint.peer, own_port = (self._sockets.resolve(host), _valid_port(port)), endpoint.port()
+        if self.type == SOCK_DGRAM:
+            return
+        member = self._sockets.member_at(host)
+        endpoint.connection = self._sockets.network.connect(own_port, member, port)
+        self._keep_alive()
+        if endpoint.timeout == 0:
+            raise os_error(errno.EINPROGRESS)
+        if not self._scheduler.wait(endpoint.events, endpoint.timeout):
+            raise TimeoutError("timed out")
+        if error := endpoint.take_error():
+            raise os_error(error)
+
+    def connect_ex(self, address: Address) -> int:
+        try:
+            self.connect(address)
+        except OSError as error:
+            return error.errno or errno.EAGAIN
+        return 0
+
+    def shutdown(self, how: int) -> None:
+        if self._endpoint.backlog is not None:  # this wakes a thread in `accept`
+            self._endpoint.close()
+            self._endpoint.backlog = None
+            return
+        connection = self._endpoint.connection
+        if connection is None or not connection.is_established:
+            raise os_error(errno.ENOTCONN)
+        if how != socket.SHUT_RD:
+            self._sockets.network.shut(connection)
+        if how != socket.SHUT_WR:
+            connection.has_ended = True
+
+    # ── data ─────────────────────────────────────────────────────────────────────────────────
+
+    def send(self, data: Any, flags: int = 0) -> int:
+        return self._descriptors.write(self._fileno, data)
+
+    def sendall(self, data: Any, flags: int = 0) -> None:
+        self.send(data)
+
+    def sendmsg(self, buffers: Any) -> int:
+        return self.send(b"".join(buffers))
+
+    def sendto(self, data: Any, *flags_and_address: Any) -> int:
+        if self.type == SOCK_STREAM:
+            return self.send(data)
+        host, port = flags_and_address[-1]
+        self._endpoint.send_datagram(bytes(memoryview(data)), (host, _valid_port(port)))
+        return len(data)
+
+    def recvfrom(self, size: int, flags: int = 0) -> tuple[bytes, Address | None]:
+        endpoint = self._endpoint
+        timeout = 0 if flags & int(socket.MSG_DONTWAIT) else endpoint.timeout
+        if size == 0 and self.type == SOCK_STREAM:
+            return b"", None
+        if flags & int(socket.MSG_WAITALL) and timeout is None and (end := endpoint.connection):
+            self._scheduler.wait(lambda: len(end.data) >= size or end.has_ended)
+        self._descriptors.wait_readable(endpoint, timeout)
+        peeks = bool(flags & int(socket.MSG_PEEK))
+        data, source = endpoint.receive(size, peeks=peeks)
+        if data and not peeks:
+            self._scheduler.note_io()
+        return data, source
+
+    def recv(self, size: int, flags: int = 0) -> bytes:
+        return self.recvfrom(size, flags)[0]
+
+    def recvfrom_into(self, buffer: Any, nbytes: int = 0, flags: int = 0) -> tuple[int, Any]:
+        data, source = self.recvfrom(nbytes or len(buffer), flags)
+        buffer[: len(data)] = data
+        return len(data), source
+
+    def recv_into(self, buffer: Any, nbytes: int = 0, flags: int = 0) -> int:
+        return self.recvfrom_into(buffer, nbytes, flags)[0]
+
+    # ── closing ──────────────────────────────────────────────────────────────────────────────
+
+    def dup(self) -> Socket:
+        return Socket(self._sockets, fileno=self._descriptors.add(self._endpoint))
+
+    def detach(self) -> int:
+        fileno, self._fileno = self._fileno, -1
+        return fileno
+
+    def close(self) -> None:
+        self._closed = True
+        if self._fileno >= 0 and not self._io_refs:
+            self._descriptors.close(self.detach())
+
+    def _decref_socketios(self) -> None:
+        """Note that a file of `makefile` was closed."""
+        self._io_refs -= 1
+        if self._closed:
+            self.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self.close()
+
+    def __del__(self) -> None:
+        if self._fileno >= 0:
+            self.close()
+
+
+def _valid_port(port: object) -> int:
+    if not isinstance(port, int):
+        raise TypeError(f"a port is an integer, not {port!r}")
+    return port

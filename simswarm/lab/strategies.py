@@ -1,0 +1,54 @@
+"""Offers fault plans as strategies of hypothesis."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from simswarm.extras import needed_by
+from simswarm.hunt.raft.draw import draw_plan
+from simswarm.hunt.raft.plan import Campaign, Plan
+from simswarm.lab.assumptions import Assumes, Clients
+from simswarm.lab.hosting import MAX_ELECTION_TIMEOUT
+from simswarm.lab.planning import PlanOptions, fit, tailored
+
+with needed_by("simswarm.lab.plans"):
+    from hypothesis import strategies as st
+
+MAX_DRAWS = 4
+"""Attempts to draw a plan with a fault. A filter would fail for options that allow no fault."""
+
+
+@st.composite
+def hunt_plans(draw: Callable[..., int], profile: str = "swarm") -> Plan:
+    """Return a hypothesis strategy for the plans that `simswarm hunt` generates."""
+    return draw_plan(lambda low, high: draw(st.integers(low, high)), profile)
+
+
+def plans(
+    members: int = 3,
+    *,
+    profile: str = "swarm",
+    max_election_timeout: int = MAX_ELECTION_TIMEOUT,
+    stable_leader: bool = False,
+    assumes: Assumes | None = None,
+    clients: Clients | None = None,
+) -> st.SearchStrategy[Plan]:
+    """Return a hypothesis strategy for plans: `@given(lab.plans(members=3))`."""
+    options = PlanOptions(
+        members,
+        profile,
+        max_election_timeout,
+        stable_leader,
+        assumes or Assumes(),
+        clients or Clients(),
+    )
+    return _plans_with_faults(profile, options)
+
+
+@st.composite
+def _plans_with_faults(draw: st.DrawFn, profile: str, options: PlanOptions) -> Plan:
+    for _ in range(MAX_DRAWS):
+        plan = tailored(fit(draw(hunt_plans(profile)), options), options)
+        if any(not isinstance(fault, Campaign) for fault in plan.faults):
+            break
+    return plan

@@ -1,0 +1,105 @@
+"""Pass a client's request on to the dockerd of a host."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import closing, suppress
+
+import msgspec
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.types import Receive, Scope, Send
+
+from simswarm.docker.api.errors import ApiError
+from simswarm.docker.api.object_json import Json
+from simswarm.live.hosts.host import Host
+
+CHUNK_BYTES = 64 * 1024
+_OWN_HEADERS = (b"connection", b"content-length", b"transfer-encoding", b"expect")
+
+
+class Forwarded(Response):
+    """dockerd's answer as it is. It ends the connection, so the next request is routed again."""
+
+    def __init__(self, host: Host, http: Request, content: bytes | None = None) -> None:
+        """`content` replaces a body that has been read."""
+        super().__init__()
+        self._host, self._http, self._content = host, http, content
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        answers, requests = await asyncio.open_connection(sock=self._host.open_channel("engine"))
+        with closing(requests), suppress(ConnectionError):
+            async for part in self._request():
+                requests.write(part)
+                await requests.drain()
+            from_client, to_client = scope["state"]["hijack"]()
+            sending = asyncio.create_task(_copy(from_client, requests))
+            with closing(to_client):
+                try:
+                    if not await _copy(answers, to_client, ends_output=False):
+                        to_client.write(_no_engine(self._host))
+                finally:
+                    sending.cancel()
+
+    async def _request(self) -> AsyncIterator[bytes]:
+        http = self._http
+        target = http.scope["raw_path"] + b"?" + http.scope["query_string"]
+        headers = [pair for pair in http.scope["headers"] if pair[0] not in _OWN_HEADERS]
+        headers.append((b"connection", b"Upgrade" if "upgrade" in http.headers else b"close"))
+        is_chunked = self._content is None and "transfer-encoding" in http.headers
+        if is_chunked:
+            headers.append((b"transfer-encoding", b"chunked"))
+        elif self._content is not None:
+            headers.append((b"content-length", b"%d" % len(self._content)))
+        else:
+            headers.append((b"content-length", http.headers.get("content-length", "0").encode()))
+        yield b"%b %b HTTP/1.1\r\n" % (http.method.encode(), target)
+        yield b"".join(b"%b: %b\r\n" % pair for pair in headers) + b"\r\n"
+        if self._content is not None:
+            yield self._content
+            return
+        async for part in http.stream():
+            if part:
+                yield b"%x\r\n%b\r\n" % (len(part), part) if is_chunked else part
+        if is_chunked:
+            yield b"0\r\n\r\n"
+
+
+async def _copy(
+    source: asyncio.StreamReader, target: asyncio.StreamWriter, *, ends_output: bool = True
+) -> bool:
+    """Copy one direction of a connection until it ends; False if it carried nothing."""
+    has_copied = False
+    with suppress(OSError):
+        while data := await source.read(CHUNK_BYTES):
+            has_copied = True
+            target.write(data)
+            await target.drain()
+        if ends_output:
+            target.write_eof()
+    return has_copied
+
+
+def _down(host: Host) -> str:
+    return f"The host of {host.name} is off; `live env NODE` names another."
+
+
+def _no_engine(host: Host) -> bytes:
+    head = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/json\r\nConnection: close"
+    return f"{head}\r\n\r\n".encode() + msgspec.json.encode({"message": _down(host)})
+
+
+async def engine_info(host: Host) -> Json:
+    """Return the answer of a host's dockerd to `/info`.
+
+    Raises:
+        ApiError: it doesn't run.
+    """
+    reader, writer = await asyncio.open_connection(sock=host.open_channel("engine"))
+    with closing(writer):
+        writer.write(b"GET /info HTTP/1.0\r\n\r\n")
+        content = (await reader.read()).partition(b"\r\n\r\n")[2]
+    if not content:
+        raise ApiError(503, _down(host))
+    return msgspec.json.decode(content, type=dict)

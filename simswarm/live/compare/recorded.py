@@ -1,0 +1,216 @@
+"""Reads recordings of a real swarm: one JSON object per line, with several runs in a file.
+
+These kinds are read: `cmd` (a docker command), `fault`, `task`, `task_gone`, `node`, `service`, and
+those of `networks.py`. Task states have exact times (`ts`); changes by orchestrators were seen
+by polling (`t`).
+"""
+
+from __future__ import annotations
+
+import gzip
+import zlib
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from itertools import pairwise
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from simswarm.files.userfiles import open_file, read_lines, unpacked_lines
+from simswarm.live.compare.history import (
+    History,
+    NodeChange,
+    TaskChange,
+    TaskHistory,
+    UpdateChange,
+    leader_changes,
+)
+from simswarm.live.compare.networks import recorded_networks
+from simswarm.live.compare.steps import (
+    ANSWER,
+    END_CONTAINER,
+    Step,
+    label_changes,
+    of_fault,
+    steps_of_command,
+)
+from simswarm.swarm.base.errors import ScenarioError
+
+POLL = 2.0
+"""Maximum number of seconds between two polls on a busy machine."""
+BLUR = 0.5
+"""Precision in seconds: polling every 0.2 s on a busy machine."""
+POLLED = frozenset({"task", "node", "service"})
+ATTACHMENT = "attachment"
+"""The service of the tasks that connect plain containers to a network."""
+Record = dict[str, Any]
+
+
+def read_recording(path: Path) -> list[History]:
+    """Return all runs of a recording. A name that ends in `.gz` means a compressed file.
+
+    Raises:
+        ScenarioError: the file is not a recording.
+    """
+    runs: dict[int, list[Record]] = {}
+    for number, line in enumerate(_lines(path), 1):
+        try:
+            record = msgspec.json.decode(line)
+            runs.setdefault(int(record.get("run", 1)), []).append(record)
+            float(record["t"]), str(record["kind"])
+        except (msgspec.DecodeError, AttributeError, LookupError, TypeError, ValueError) as error:
+            raise ScenarioError(f"{path}:{number}: no record of a swarm ({error})") from None
+    if not runs:
+        raise ScenarioError(f"{path}: an empty recording")
+    try:
+        return [_history(f"run {run}", records) for run, records in sorted(runs.items())]
+    except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
+        raise ScenarioError(f"{path}: no recording of a swarm ({error!r})") from None
+
+
+def _lines(path: Path) -> Iterator[bytes]:
+    try:
+        with open_file(path) as packed:
+            if path.suffix == ".gz":
+                yield from unpacked_lines(packed)
+            else:
+                yield from read_lines(packed)
+    except (EOFError, zlib.error, gzip.BadGzipFile) as error:
+        raise ScenarioError(f"{path}: damaged ({error})") from None
+
+
+def _history(name: str, records: list[Record]) -> History:
+    # records with `via` show the view of one manager, beside the main one
+    seen = [record for record in records if not record.get("via")]
+    commands = [record for record in seen if record["kind"] == "cmd"]
+    nodes = [record for record in seen if record["kind"] == "node"]
+    return History(
+        name=name,
+        steps=tuple(sorted(_of_nodes(_steps(seen), nodes), key=lambda step: step.t)),
+        tasks=tuple(_tasks(seen)),
+        nodes=tuple(_nodes(seen)),
+        updates=tuple(_updates(seen)),
+        leaders=tuple(
+            leader_changes((node["t"], node["node"]) for node in nodes if node.get("leader"))
+        ),
+        managers=frozenset(record["node"] for record in nodes if record["role"] == "manager"),
+        end=max(record["t"] for record in records),
+        precision=BLUR,
+        source="recorded",
+        networks=recorded_networks(seen),
+        labels=tuple(
+            (record["t"], *change)
+            for record in commands
+            if not record.get("rc")
+            for change in label_changes(record["cmd"])
+        ),
+    )
+
+
+def _steps(records: list[Record]) -> Iterator[Step]:
+    """Return the steps. A command counts from its first attempt."""
+    tried: dict[str, float] = {}
+    for record in records:
+        if record["kind"] == "fault":
+            yield of_fault(record["t"], record["action"], record["host"])
+        elif record["kind"] == "cmd":
+            began = tried.setdefault(record["cmd"], record["t"])
+            if not record.get("rc"):
+                del tried[record["cmd"]]
+                took = record["t"] + record.get("took", 0.0) - began
+                yield from steps_of_command(began, record["cmd"], record["host"], took)
+                yield from _ended_containers(record, records)
+
+
+def _ended_containers(command: Record, records: list[Record]) -> Iterator[Step]:
+    """Return a step for each task that `docker stop` or `docker kill` ended, at its last signal."""
+    words = command["cmd"].removeprefix("docker ").removeprefix("container ")
+    if words.startswith(("stop ", "kill ")):
+        signals = {
+            record["task"]: record["t"]
+            for record in records
+            if record.get("action") == "kill" and "task" in record and record["task"] in words
+        }
+        for task, t in signals.items():
+            sent = max(command["t"], t - ANSWER)  # The event follows the signal.
+            yield Step(sent, END_CONTAINER, task.partition(".")[0], words)
+
+
+def _of_nodes(steps: Iterable[Step], nodes: Iterable[Record]) -> Iterator[Step]:
+    """Assign steps on a host to the node that it is at that time: a host that joins again is a new
+    node, `node-6~2`, which is seen only afterwards."""
+    first: dict[str, float] = {}
+    for record in nodes:
+        first.setdefault(record["node"], record["t"])
+    for step in steps:
+        own = [name for name in first if name.partition("~")[0] == step.subject]
+        past = [name for name in own if first[name] <= step.t]
+        coming = own[len(past) : len(past) + 1] if step.verb == "join" else []
+        name = (coming or past or [step.subject])[-1]
+        yield replace(step, subject=name) if step.on_node else step
+
+
+def _tasks(records: Iterable[Record]) -> Iterator[TaskHistory]:
+    by_task: dict[str, list[Record]] = {}
+    gone: dict[str, float] = {}
+    polls = sorted({record["t"] for record in records if record["kind"] in POLLED})
+    before = {t: max(earlier, t - POLL) for earlier, t in pairwise(polls)}
+    for record in records:
+        if record["kind"] == "task" and record["service"] != ATTACHMENT:
+            by_task.setdefault(record["task"], []).append(record)
+        elif record["kind"] == "task_gone":
+            gone[record["task"]] = record["t"]
+    for name, seen in by_task.items():
+        first = seen[0]
+        slot = str(first.get("slot") or first["task"].split(".", 1)[-1].partition("#")[0])
+        yield TaskHistory(
+            service=first["service"],
+            slot=slot,
+            image=first["image"],
+            created=first["created"],
+            changes=tuple(_changes(seen, before)),
+            gone=gone.get(name),
+            id=name,
+        )
+
+
+def _changes(seen: list[Record], before: dict[float, float]) -> Iterator[TaskChange]:
+    """`before`: for every poll that saw a change, the time of the previous poll."""
+    state, desired, last = "new", seen[0]["desired"], seen[0]["created"]
+    error = ""
+    yield TaskChange(last, state, desired)
+    for record in seen:
+        known = {"error": record["err"], "exit": record.get("exit"), "node": record["node"]}
+        if record["state"] != state or record["err"] != error:
+            state, error = record["state"], record["err"]
+            last = max(last, record["ts"])
+            yield TaskChange(last, state, desired, **known)
+        if record["desired"] != desired:
+            desired = record["desired"]
+            last = max(last, record["t"])
+            late = last - before.get(record["t"], last)
+            yield TaskChange(last, state, desired, **known, late=late)
+
+
+def _nodes(records: Iterable[Record]) -> Iterator[NodeChange]:
+    status: dict[str, str] = {}
+    for record in records:
+        if record["kind"] == "node" and status.get(record["node"]) != record["status"]:
+            status[record["node"]] = record["status"]
+            yield NodeChange(record["t"], record["node"], record["status"], record["msg"])
+        elif record["kind"] == "node_gone":
+            status.pop(record["node"], None)
+            yield NodeChange(record["t"], record["node"], "gone")
+
+
+def _updates(records: Iterable[Record]) -> Iterator[UpdateChange]:
+    state: dict[str, tuple[str, Any]] = {}
+    for record in records:
+        if record["kind"] != "service" or not record.get("update_state"):
+            continue
+        now = record["update_state"], record.get("update_started")
+        if state.get(record["service"]) != now:
+            state[record["service"]] = now
+            message = record.get("update_msg", "")
+            yield UpdateChange(record["t"], record["service"], now[0], message)

@@ -1,0 +1,380 @@
+"""Describes the services, networks, secrets and configs of a swarm as one stack file.
+
+Objects keep their full names and all their labels, because a scenario's own stack is deployed
+without a name. Each service is converted back as a deploy would, and what differs from its real
+spec becomes its `x-spec` (`docker/compose/copies.py`).
+"""
+
+from __future__ import annotations
+
+import base64
+import re
+from collections.abc import Callable, Mapping
+from ipaddress import ip_network
+from typing import Any
+
+from simswarm.docker.api.answers import read_service_spec
+from simswarm.docker.api.object_json import Json, omit_empty
+from simswarm.docker.api.service_json import spec_json
+from simswarm.docker.compose.client import NEWEST_CLIENT
+from simswarm.docker.compose.copies import SPEC_KEY, patch_between
+from simswarm.docker.compose.loader import ComposeFile, load
+from simswarm.docker.compose.model import COPY_KEY, StackRefusal
+from simswarm.docker.compose.stack_services import service_specs
+from simswarm.live.from_swarm.snapshot import Snapshot
+from simswarm.scenario.loading.write import as_file
+from simswarm.scenario.model.copy import HIDDEN_PREFIX, UNKNOWN_SECRET, hidden
+from simswarm.scenario.redaction import redact
+from simswarm.swarm.base.time import format_duration
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.model.defaults import ADDRESS_POOL
+from simswarm.swarm.model.networks import VXLAN_IDS
+from simswarm.swarm.model.specs import ContainerSpec, ServiceSpec
+from simswarm.swarm.model.volumes import CLUSTER
+
+SECRET_FILE = "secrets/unknown"
+PREDEFINED_NETWORKS = ("host", "bridge")
+_HEAD = """\
+# All services of the swarm, under their full names. To rehearse a deploy, use your own stack files.
+# x-spec has what the other keys can't express, in the words of the Engine API; it replaces them.
+"""
+_DURATIONS = "Delay Monitor Window Interval Timeout StartPeriod StartInterval StopGracePeriod"
+_RENAMED = {
+    "Command": "entrypoint",
+    "Args": "command",
+    "Dir": "working_dir",
+    "CapabilityAdd": "cap_add",
+    "CapabilityDrop": "cap_drop",
+    "OpenStdin": "stdin_open",
+    "TargetPort": "target",
+    "PublishedPort": "published",
+    "PublishMode": "mode",
+    "Nameservers": "dns",
+    "Search": "dns_search",
+    "NoCopy": "nocopy",
+    "SizeBytes": "size",
+    "MaxReplicas": "max_replicas_per_node",
+}
+"""Keys of stack files that aren't the API's key in snake case."""
+_HEALTH = "Test Interval Timeout Retries StartPeriod StartInterval"
+_NEEDED = "image networks secrets configs credential_spec"
+"""The keys that `x-spec` can't replace, because they refer to other objects."""
+_POLICY = "Parallelism Delay FailureAction Monitor MaxFailureRatio Order"
+_CONTAINER = (
+    "Command Args Hostname Dir User Init StopSignal StopGracePeriod TTY OpenStdin ReadOnly Sysctls "
+    "CapabilityAdd CapabilityDrop"
+)
+
+
+class StackFile:
+    """The stack file of a snapshot, and the files that it names."""
+
+    def __init__(
+        self,
+        snapshot: Snapshot,
+        constraint: Callable[[str], str],
+        *,
+        with_env: bool,
+        with_configs: bool,
+    ) -> None:
+        """`constraint` rewrites a constraint for the nodes of the copy."""
+        self._snapshot, self._constraint, self._with_env = snapshot, constraint, with_env
+        self.notes: list[str] = []
+        self.networks = {
+            item["Id"]: item
+            for item in snapshot.networks
+            if item["Scope"] == "swarm" and not item.get("Ingress")
+        }
+        """Those of the swarm, by id."""
+        self.files: dict[str, bytes] = {}
+        """The contents of secrets and configs, by relative path."""
+        self._declared: dict[str, Json] = {
+            "networks": {
+                item["Name"]: _network(item, snapshot.swarm) for item in self.networks.values()
+            },
+            "volumes": {},
+            "secrets": {
+                item["Spec"]["Name"]: self._secret(item["Spec"]) for item in snapshot.secrets
+            },
+            "configs": {
+                item["Spec"]["Name"]: self._config(item["Spec"], is_shown=with_configs)
+                for item in snapshot.configs
+            },
+        }
+        self.specs = {
+            service["ID"]: self._spec(service["Spec"])
+            for service in sorted(snapshot.services, key=lambda item: item["Spec"]["Name"])
+            if "ContainerSpec" in service["Spec"]["TaskTemplate"]
+        }
+        """The specs that the copy's services get, by their real ids."""
+
+    def text(self, order: Callable[[ServiceSpec], bool]) -> str:
+        """Return the file. `order` is true for the services that are to be deployed last."""
+        specs = sorted(self.specs.values(), key=order)
+        services = {spec.name: self._exact_service(spec) for spec in specs}
+        used = {one.target for spec in specs for one in spec.task.networks}
+        self.notes += [
+            f"{item['Name']}: this {item['Driver']} network becomes an overlay network"
+            for item in self.networks.values()
+            if item["Name"] in used.difference(PREDEFINED_NETWORKS) and item["Driver"] != "overlay"
+        ]
+        sections = {key: dict(sorted(items.items())) for key, items in self._declared.items()}
+        stack = {COPY_KEY: True, "services": services, **omit_empty(**sections)}
+        return _HEAD + _quote_booleans(as_file(_escaped(stack)))
+
+    def _secret(self, spec: Json) -> Json:
+        if driver := spec.get("Driver", {}).get("Name"):
+            return {"driver": driver, **_settings(spec)}
+        self.files[SECRET_FILE] = UNKNOWN_SECRET
+        return {"file": SECRET_FILE, **_settings(spec)}
+
+    def _config(self, spec: Json, *, is_shown: bool) -> Json:
+        path = "configs/" + re.sub(r"[^\w.-]|^\.", "_", spec["Name"])
+        data = base64.b64decode(spec.get("Data") or "")
+        self.files[path] = data if is_shown else hidden(data).encode()
+        return {"file": path, **_settings(spec)}
+
+    # ── specs ────────────────────────────────────────────────────────────────────────────────
+
+    def _spec(self, body: Json) -> ServiceSpec:
+        """Read a service's spec, with names in place of ids."""
+        spec = read_service_spec(body)
+        task = spec.task
+        if any(mount.kind == CLUSTER for mount in task.container.mounts):
+            self.notes.append(
+                f"{spec.name}: cluster volumes are left out, so it can't be redeployed"
+            )
+        names = {id: item["Name"] for id, item in self.networks.items()}
+        networks = (
+            replace(one, target=names[one.target]) for one in task.networks if one.target in names
+        )
+        constraints = tuple(map(self._constraint, task.placement.constraints))
+        task = replace(
+            task,
+            container=self._container(task.container),
+            networks=tuple(networks),
+            placement=replace(task.placement, constraints=constraints),
+        )
+        return replace(spec, task=task)
+
+    def _container(self, container: ContainerSpec) -> ContainerSpec:
+        options, credentials = container.options, container.options.credential_spec
+        if credentials is not None and credentials.config_name:
+            credentials = replace(credentials, location=credentials.config_name)
+        return replace(
+            container,
+            env=container.env if self._with_env else tuple(map(_hidden_variable, container.env)),
+            mounts=tuple(mount for mount in container.mounts if mount.kind != CLUSTER),
+            secrets=tuple(replace(one, id=one.name) for one in container.secrets),
+            configs=tuple(replace(one, id=one.name) for one in container.configs),
+            options=replace(options, credential_spec=credentials),
+        )
+
+    def _exact_service(self, spec: ServiceSpec) -> Json:
+        service = self._service(spec_json(spec))
+        try:
+            converted = self._converted(spec, service)
+        except StackRefusal:  # the API takes values that stack files don't
+            service = {key: service[key] for key in _NEEDED.split() if key in service}
+            converted = self._converted(spec, service)
+        return service | omit_empty(**{SPEC_KEY: patch_between(converted, spec)})
+
+    def _converted(self, spec: ServiceSpec, service: Json) -> ServiceSpec:
+        """Convert a service of the file as a deploy does."""
+        container = spec.task.container
+        used = {
+            "networks": list(service.get("networks", ())),
+            "volumes": [mount.get("source") for mount in service.get("volumes", ())],
+            "secrets": [one.name for one in container.secrets],
+            "configs": [one.name for one in container.configs],
+        }
+        used["configs"].append(service.get("credential_spec", {}).get("config"))
+        content: Json = {COPY_KEY: True, "services": {spec.name: service}}
+        for section, known in self._declared.items():
+            content[section] = {key: known[key] for key in used[section] if key in known}
+        file = ComposeFile("stack.yml", _escaped(content))
+        return service_specs(load([file], {}, NEWEST_CLIENT, lambda _, path: self.files[path]))[0]
+
+    # ── the keys of a service ────────────────────────────────────────────────────────────────
+
+    def _service(self, spec: Json) -> Json:
+        task = spec["TaskTemplate"]
+        container, logging = task["ContainerSpec"], task.get("LogDriver", {})
+        variables = (entry.partition("=") for entry in container.get("Env", ()))
+        hosts = (entry.partition(" ") for entry in container.get("Hosts", ()))
+        credentials = container.get("Privileges", {}).get("CredentialSpec", {})
+        return {
+            "image": container["Image"],
+            **_pick(container, _CONTAINER),
+            **_pick(container.get("DNSConfig"), "Nameservers Search"),
+        } | omit_empty(
+            isolation=container["Isolation"] != "default" and container["Isolation"],
+            environment={name: value if equals else None for name, equals, value in variables},
+            labels=container.get("Labels"),
+            healthcheck=_pick(container.get("Healthcheck"), _HEALTH),
+            ports=[
+                _pick(port, "TargetPort PublishedPort Protocol PublishMode")
+                for port in spec.get("EndpointSpec", {}).get("Ports", ())
+            ],
+            networks={
+                item["Target"]: _pick(item, "Aliases DriverOpts")
+                for item in task.get("Networks", ())
+            },
+            volumes=[self._mount(mount) for mount in container.get("Mounts", ())],
+            secrets=_files(container, "Secret"),
+            configs=_files(container, "Config"),
+            extra_hosts=[f"{name}:{address}" for address, _, name in hosts],
+            ulimits={one["Name"]: _pick(one, "Soft Hard") for one in container.get("Ulimits", ())},
+            logging=omit_empty(driver=logging.get("Name"), options=logging.get("Options")),
+            credential_spec=_pick(omit_empty(**credentials), "Config File Registry"),
+            deploy=_deploy(spec),
+        )
+
+    def _mount(self, mount: Json) -> Json:
+        """Convert a mount, and declare its volume."""
+        volume = mount.get("VolumeOptions", {})
+        entry = _pick(mount, "Type Source Target ReadOnly") | omit_empty(
+            bind=_pick(mount.get("BindOptions"), "Propagation"),
+            volume=_pick(volume, "NoCopy Subpath"),
+            tmpfs=_pick(mount.get("TmpfsOptions"), "SizeBytes"),
+        )
+        if mount["Type"] == "volume" and (name := mount.get("Source")):
+            driver = volume.get("DriverConfig", {})
+            settings = omit_empty(
+                driver=driver.get("Name"),
+                driver_opts=driver.get("Options"),
+                labels=volume.get("Labels"),
+            )
+            entry["source"] = self._volume_key(name, settings)
+        return entry
+
+    def _volume_key(self, name: str, settings: Json) -> str:
+        """Declare a volume. Templates aren't valid in keys, and each mount has its own settings."""
+        key = re.sub(r"[^A-Za-z0-9_.-]", "_", name)
+        while True:
+            volume = omit_empty(name=key != name and name) | settings
+            if self._declared["volumes"].setdefault(key, volume) == volume:
+                return key
+            key += "_"
+
+
+def _hidden_variable(entry: str) -> str:
+    name, _, value = entry.partition("=")
+    return f"{name}={redact(name, value.encode(), prefix=HIDDEN_PREFIX)}" if value else entry
+
+
+def _settings(spec: Json) -> Json:
+    templating = spec.get("Templating", {}).get("Name")
+    return omit_empty(labels=spec.get("Labels"), template_driver=templating)
+
+
+def _deploy(spec: Json) -> Json:
+    task, ((mode, counts),) = spec["TaskTemplate"], spec["Mode"].items()
+    placement, resources = task.get("Placement") or {}, task.get("Resources") or {}
+    replicas = counts.get("Replicas", counts.get("TotalCompletions"))
+    reserved = resources.get("Reservations") or {}
+    generic = [
+        {"discrete_resource_spec": _pick(item["DiscreteResourceSpec"], "Kind Value")}
+        for item in reserved.get("GenericResources") or ()
+        if "DiscreteResourceSpec" in item
+    ]
+    spread = (item["Spread"]["SpreadDescriptor"] for item in placement.get("Preferences") or ())
+    return {
+        "mode": _snake(mode).replace("_", "-"),
+        **({} if replicas is None else {"replicas": replicas}),
+    } | omit_empty(
+        labels=spec["Labels"],
+        endpoint_mode=spec.get("EndpointSpec", {}).get("Mode") == "dnsrr" and "dnsrr",
+        resources=omit_empty(
+            limits=amount(resources.get("Limits") or {}) | _pick(resources.get("Limits"), "Pids"),
+            reservations=amount(reserved) | omit_empty(generic_resources=generic),
+        ),
+        placement=omit_empty(
+            constraints=placement.get("Constraints"),
+            preferences=[{"spread": key} for key in spread],
+            **_pick(placement, "MaxReplicas"),
+        ),
+        restart_policy=_pick(task.get("RestartPolicy"), "Condition Delay MaxAttempts Window"),
+        update_config=_pick(spec.get("UpdateConfig"), _POLICY),
+        rollback_config=_pick(spec.get("RollbackConfig"), _POLICY),
+    )
+
+
+def _snake(key: str) -> str:
+    return re.sub("(?<=[a-z])(?=[A-Z])", "_", key).lower()
+
+
+def _pick(item: Json | None, keys: str) -> Json:
+    """Copy those of the API's fields that are there, as a stack file writes them."""
+    return {
+        _RENAMED.get(key, _snake(key)): format_duration(value)
+        if key in _DURATIONS.split()
+        else value
+        for key in keys.split()
+        if (value := (item or {}).get(key)) is not None
+    }
+
+
+def amount(resources: Json) -> Json:
+    """Convert processors and memory to the keys that stack files and scenarios have for them."""
+    cpus, memory = resources.get("NanoCPUs"), resources.get("MemoryBytes")
+    units = (("g", 2**30), ("m", 2**20), ("k", 2**10), ("b", 1))
+    return omit_empty(
+        cpus=cpus and f"{cpus / 1e9:.9f}".rstrip("0").rstrip("."),
+        memory=memory
+        and next(f"{memory // size}{unit}" for unit, size in units if not memory % size),
+    )
+
+
+def _files(container: Json, kind: str) -> list[Json]:
+    return [
+        {"source": item[f"{kind}Name"], "target": file["Name"], **_pick(file, "UID GID Mode")}
+        for item in container.get(f"{kind}s") or ()
+        if (file := item.get("File"))
+    ]
+
+
+def _network(network: Json, swarm: Json) -> Json:
+    if network["Name"] in PREDEFINED_NETWORKS:
+        return {"external": True}
+    if network["Driver"] != "overlay":
+        return {"driver": "overlay"} | omit_empty(labels=network.get("Labels"))
+    options = network.get("Options") or {}
+    subnets = [item["Subnet"] for item in network["IPAM"].get("Config") or ()]
+    return _pick(omit_empty(**network), "Driver Attachable Internal") | omit_empty(
+        driver_opts={key: value for key, value in options.items() if key != VXLAN_IDS},
+        labels=network.get("Labels"),
+        # Subnets from the pool are chosen again: as given ones, they could be taken by then.
+        ipam=omit_empty(
+            config=[{"subnet": text} for text in subnets if not _is_from_pool(text, swarm)]
+        ),
+    )
+
+
+def _is_from_pool(text: str, swarm: Json) -> bool:
+    subnet = ip_network(text, strict=False)
+    pools = (
+        ip_network(pool, strict=False) for pool in swarm.get("DefaultAddrPool") or [ADDRESS_POOL]
+    )
+    return subnet.prefixlen == (swarm.get("SubnetSize") or 24) and any(map(subnet.overlaps, pools))
+
+
+def _quote_booleans(text: str) -> str:
+    """Quote the keys and values that client 20.10 reads as booleans, as YAML 1.1 does."""
+    quoted = r'"(?:\\.|[^"\\])*"'
+    word = r"(^ *(?:- )?|[\[{]|[:,] )(y|n|yes|no|on|off)(?=[:,\]}]|$)"
+    return re.sub(
+        f"(?im){quoted}|{word}",
+        lambda found: f'{found[1]}"{found[2]}"' if found[2] else found[0],
+        text,
+    )
+
+
+def _escaped(value: Any) -> Any:
+    """Keep `$` from being read as a variable."""
+    match value:
+        case Mapping():
+            return {key: _escaped(item) for key, item in value.items()}
+        case list():
+            return [_escaped(item) for item in value]
+    return value.replace("$", "$$") if isinstance(value, str) else value

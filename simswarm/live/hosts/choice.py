@@ -1,0 +1,92 @@
+"""Turn `--on` into machines.
+
+Invariants:
+    I1. Only `--on` leads to another machine. The current context is ignored, and a `DOCKER_HOST`
+        that isn't a Unix socket is refused.
+    I2. The socket of a live swarm is never taken for a machine.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Sequence
+from ipaddress import IPv4Address
+from pathlib import Path
+
+from simswarm.live.hosts.plan import MachineRecord
+from simswarm.swarm.base.errors import Unavailable
+from simswarm.swarm.base.values import replace
+from simswarm.worlds.live.contexts import DEFAULT_CONTEXT, LOCAL_SOCKET, context_variables
+from simswarm.worlds.live.docker import connect, engine_errors
+
+CONNECT_SECONDS = 20
+"""The time limit for an engine's first answer."""
+_UNIX = "unix://"
+
+
+def find_machines(on: Sequence[str]) -> tuple[MachineRecord, ...]:
+    """Ask the engines of `--on` for their ids; without any, the local one.
+
+    Each entry is `CONTEXT` or `CONTEXT=ADDRESS`.
+
+    Raises:
+        Unavailable: an entry is wrong, its engine doesn't answer, or two name the same engine.
+    """
+    found: dict[tuple[str, str], MachineRecord] = {}
+    for record in [named_machine(entry) for entry in on] or [named_machine("")]:
+        try:
+            client = connect(dict(record.variables), CONNECT_SECONDS)
+            with contextlib.closing(client), engine_errors():
+                info = client.info()
+        except Unavailable as error:
+            hint = "" if on else ". If yours is elsewhere, name its Docker context with --on"
+            raise Unavailable(f"{record.name}: {error.message}{hint}") from None
+        identity = info["ID"], info["Name"]  # The clones of a virtual machine have one id.
+        if identity in found:
+            raise Unavailable(
+                f"--on: {found[identity].name} and {record.name} are the same engine; "
+                f"name each machine once"
+            )
+        found[identity] = replace(record, engine_id=info["ID"])
+    return tuple(found.values())
+
+
+def named_machine(entry: str) -> MachineRecord:
+    """Describe the machine of one entry of `--on`, or the local one for ""; connect to nothing.
+
+    Raises:
+        Unavailable: the entry is wrong, or leads where hosts must not be started.
+    """
+    context, has_address, address = entry.partition("=")
+    if has_address and not (context and _is_ipv4(address)):
+        raise Unavailable(f"--on {entry}: write CONTEXT or CONTEXT=ADDRESS, with an IPv4 address")
+    variables = context_variables(context or DEFAULT_CONTEXT)
+    is_default = context in ("", DEFAULT_CONTEXT)
+    if is_default and variables["DOCKER_HOST"] == os.environ.get("SIMSWARM_LIVE_HOST"):
+        variables = {"DOCKER_HOST": LOCAL_SOCKET}
+    url = variables["DOCKER_HOST"]
+    if url.startswith(_UNIX):
+        path = Path(url.removeprefix(_UNIX))
+        if _belongs_to_live_swarm(path):
+            hint = "unset DOCKER_HOST" if is_default else "name another context"
+            raise Unavailable(f"{url} is the socket of a live swarm, not of a machine: {hint}")
+        variables = {"DOCKER_HOST": f"{_UNIX}{path.absolute()}"}
+    elif not context:
+        raise Unavailable(
+            f"DOCKER_HOST is {url}, which may be another machine. To start hosts there, pass "
+            f"--on {DEFAULT_CONTEXT}; to use the local engine, unset DOCKER_HOST"
+        )
+    return MachineRecord(context, tuple(variables.items()), address=address)
+
+
+def _is_ipv4(text: str) -> bool:
+    try:
+        return not IPv4Address(text).is_unspecified
+    except ValueError:
+        return False
+
+
+def _belongs_to_live_swarm(socket: Path) -> bool:
+    folder = Path(os.path.realpath(socket)).parent
+    return folder.name == "sockets" and os.path.lexists(folder.parent / "swarm.json")

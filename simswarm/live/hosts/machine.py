@@ -1,0 +1,207 @@
+"""A machine, as far as its Docker engine shows it: start hosts there, and remove them.
+
+Invariant: only containers and volumes with the swarm's label are created and removed.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Mapping, Sequence
+from typing import Any, Self
+
+import requests
+from docker import errors, types
+
+from simswarm.live.hosts.choice import CONNECT_SECONDS
+from simswarm.live.hosts.clock import MachineClock
+from simswarm.live.hosts.plan import HostPlan, MachineRecord
+from simswarm.swarm.base.errors import Unavailable
+from simswarm.worlds.live.docker import NODE, SWARM, connect, engine_errors, selection
+from simswarm.worlds.live.guest.boot import STATE
+from simswarm.worlds.live.guest.disk import LOOP_DEVICES
+from simswarm.worlds.live.guest.lan import TUNNEL_PORT
+from simswarm.worlds.live.interrupts import deferred_interrupts
+
+MEBIBYTE = 1 << 20
+MAX_PIDS = 8192
+"""Processes and threads of one host."""
+REMOVE_SECONDS = 120.0
+"""The time limit for the removal of a swarm's hosts."""
+_CAPABILITIES = ("SYS_ADMIN", "NET_ADMIN", "SYS_PTRACE")
+"""Enough for a host, where the engine itself lacks a capability and so can't give all."""
+_PORT_IS_TAKEN = ("port is already allocated", "address already in use")
+
+
+def host_limits(info: Mapping[str, Any], hosts: int) -> dict[str, int]:
+    """Return the limits of each of a machine's hosts, as far as its kernel can enforce them.
+
+    Together they get four fifths of the memory. Each gets its share of the CPUs, but at least two:
+    a host that is throttled on an idle machine would distort the times.
+    """
+    limits = {}
+    if info.get("MemoryLimit"):
+        limits["mem_limit"] = info["MemTotal"] * 4 // 5 // hosts
+    if info.get("CpuCfsQuota"):
+        limits["nano_cpus"] = min(info["NCPU"], max(2, info["NCPU"] // hosts)) * 10**9
+    if info.get("PidsLimit"):
+        limits["pids_limit"] = MAX_PIDS
+    return limits
+
+
+class Machine:
+    """A connection to a machine's engine. Methods raise `Unavailable` if it doesn't answer."""
+
+    def __init__(self, record: MachineRecord) -> None:
+        """Connect to the engine.
+
+        Raises:
+            Unavailable: it doesn't answer, or is another engine than that of the record.
+        """
+        self.record = record
+        try:
+            self.client = connect(dict(record.variables), CONNECT_SECONDS)
+        except Unavailable as error:
+            raise Unavailable(f"{record.name}: {error.message}") from None
+        self.clock = MachineClock()
+        self._is_privileged = True
+        self._more_clients: list[Any] = []
+        with engine_errors():
+            self.info: Mapping[str, Any] = self.client.info()
+        if self.info["ID"] != record.engine_id:
+            self.close()
+            raise Unavailable(
+                f"the swarm was started on another engine than the one that is at {record.url} "
+                f"now; delete the swarm's folder if that engine is gone"
+            )
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        for client in (self.client, *self._more_clients):
+            client.close()
+
+    def describe(self) -> str:
+        """Return the engine's version, size and system, in words."""
+        return "Docker Engine {ServerVersion}, {NCPU} CPUs, {OperatingSystem}".format_map(self.info)
+
+    def run_script(self, swarm: str, image: str, script: str, network: str = "none") -> str:
+        """Run a short shell script that may configure its network, and return its output."""
+        settings = self.client.create_host_config(
+            network_mode=network,
+            cap_add=["NET_ADMIN"] if network == "none" else [],
+            device_cgroup_rules=["c 10:237 r"],  # /dev/loop-control
+            log_config=types.LogConfig(type="json-file"),
+        )
+        with deferred_interrupts(), engine_errors():
+            container = self.client.create_container(
+                image,
+                ["sh", "-c", script],
+                labels={SWARM: swarm},
+                use_config_proxy=False,
+                host_config=settings,
+            )
+            try:
+                self.client.start(container)
+                code = self.client.wait(container, timeout=self.client.timeout)["StatusCode"]
+                output = self.client.logs(container, stderr=bool(code)).decode(errors="replace")
+            finally:
+                self.client.remove_container(container, force=True)
+        if code:
+            raise Unavailable(f"{self.record.name} can't run {image}: {output.strip()}")
+        return str(output)
+
+    def start_host(self, swarm: str, plan: HostPlan, name: str, image: str) -> None:
+        """Start a host."""
+        # After Ctrl-C the engine would still create it, perhaps later than the search for it.
+        with deferred_interrupts(), engine_errors():
+            try:
+                self.client.start(self._create(swarm, plan, name, image))
+            except errors.APIError as error:
+                if any(words in str(error) for words in _PORT_IS_TAKEN):
+                    raise Unavailable(
+                        f"{self.record.name} can't publish the port of {name}, perhaps because "
+                        f"another live swarm spans this machine: {error.explanation}"
+                    ) from None
+                if not self._is_privileged or "unable to apply caps" not in str(error):
+                    raise
+                self._is_privileged = False
+                self._remove(selection(swarm, name))
+                self.start_host(swarm, plan, name, image)
+
+    def _create(self, swarm: str, plan: HostPlan, name: str, image: str) -> str:
+        labels = {SWARM: swarm, NODE: name}
+        published = plan.published(name)
+        ports = {} if published is None else {f"{TUNNEL_PORT}/udp": published}
+        settings = self.client.create_host_config(
+            privileged=self._is_privileged,
+            init=True,
+            auto_remove=True,
+            network_mode="bridge",
+            tmpfs={"/run": "exec"},
+            mounts=[types.Mount(str(STATE), None, labels=labels)],
+            port_bindings=ports,
+            **host_limits(self.info, len(plan.hosts_on(self.record))),
+        )
+        if not self._is_privileged:
+            settings["CapAdd"] = list(_CAPABILITIES)
+            settings["SecurityOpt"] = ["seccomp=unconfined", "apparmor=unconfined"]
+            settings["MaskedPaths"] = settings["ReadonlyPaths"] = []
+            settings["DeviceCgroupRules"] = list(LOOP_DEVICES)
+        created = self.client.create_container(
+            image,
+            name=f"simswarm-{swarm}-{name}",
+            hostname=name,
+            ports=[(TUNNEL_PORT, "udp")] if ports else None,
+            labels=labels,
+            environment={"DOCKER_SERVICE_PREFER_OFFLINE_IMAGE": "1"},
+            use_config_proxy=False,  # The user's proxy settings may contain a password.
+            host_config=settings,
+        )
+        return str(created["Id"])
+
+    def attach(self, container: str, command: Sequence[str]) -> Any:
+        """Run a command in a container, and return the SDK's connection to its input and output."""
+        client = self.client
+        if self.record.url.startswith("ssh://"):  # sshd allows ten channels in a connection.
+            client = connect(dict(self.record.variables), CONNECT_SECONDS)
+            self._more_clients.append(client)
+        with engine_errors():
+            return client.exec_start(
+                client.exec_create(container, command, stdin=True), socket=True
+            )
+
+    def find_hosts(self, swarm: str) -> dict[str, Any]:
+        """Return the running hosts of a swarm by name, as the engine lists them."""
+        with engine_errors():
+            found = self.client.containers(filters=selection(swarm))
+        return {entry["Labels"][NODE]: entry for entry in found if NODE in entry["Labels"]}
+
+    def remove_hosts(self, swarm: str) -> int:
+        """Remove all hosts of a swarm with their volumes, and return their number."""
+        with engine_errors():
+            return self._remove(selection(swarm))
+
+    def _remove(self, filters: dict[str, list[str]]) -> int:
+        seen: set[str] = set()
+        limit = time.monotonic() + REMOVE_SECONDS
+        while True:
+            containers = self.client.containers(all=True, filters=filters)
+            volumes = self.client.volumes(filters=filters)["Volumes"] or []
+            if not containers and not volumes:
+                return len(seen)
+            if time.monotonic() > limit:
+                raise Unavailable(f"the engine doesn't remove {len(containers)} hosts")
+            for entry in containers:
+                seen.add(entry["Id"])
+                # The engine may be removing it already.
+                with contextlib.suppress(errors.APIError, requests.Timeout):
+                    self.client.remove_container(entry["Id"], v=True, force=True)
+            for volume in () if containers else volumes:
+                with contextlib.suppress(errors.APIError):
+                    self.client.remove_volume(volume["Name"])
+            time.sleep(0.1)

@@ -1,0 +1,179 @@
+"""Start a live swarm for a scenario, play the scenario on it, and take the swarm down again.
+
+Invariant: every way out of `play_live` takes down what it has started, unless it is told to keep
+the swarm and the run has ended normally.
+"""
+
+from __future__ import annotations
+
+import signal
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from simswarm.extras import needed_by
+from simswarm.live.containers import prepare_containers
+from simswarm.live.docker_swarm.world import DockerWorld
+from simswarm.live.hosts.plan import HostPlan, release_for, version_note
+from simswarm.live.keeper import start_keeper
+from simswarm.live.options import LiveOptions
+from simswarm.live.runner import AnyLiveWorld, InterruptedRun, live_runner, take_over
+from simswarm.live.supervisor.state import StateFolder
+from simswarm.live.supervisor.takedown import TakenDown, take_down
+from simswarm.live.supervisor.world import LiveWorld
+from simswarm.runner.bootstrap import joining_config, node_configs
+from simswarm.runner.results.run import Run
+from simswarm.runner.runner import Progress
+from simswarm.scenario.loading.references import names_of
+from simswarm.scenario.model import Scenario
+from simswarm.swarm.base.errors import FailedPrecondition
+from simswarm.swarm.base.time import Duration
+from simswarm.swarm.base.values import replace
+
+Say = Callable[[str], None]
+"""Tells the user of a step that takes long, or of something that went wrong beside the run."""
+
+
+def play_live(
+    scenario: Scenario,
+    folder: StateFolder,
+    options: LiveOptions,
+    say: Say,
+    *,
+    until: Duration | None = None,
+    progress: Progress | None = None,
+) -> Run:
+    """Run a scenario in real time, on the swarm of a folder or else on a new one.
+
+    The caller has checked the scenario (`support.py`).
+
+    Raises:
+        FailedPrecondition: the folder's swarm doesn't match the scenario.
+        Unavailable, FormationFailed: the swarm does not come up.
+        InterruptedRun: Ctrl-C; it contains the run so far.
+    """
+
+    def play(world: AnyLiveWorld) -> Run:
+        return live_runner(
+            scenario, world, until=until, allow_privileges=options.allow_privileges
+        ).run(progress)
+
+    was_up = folder.exists
+    if was_up:
+        _require_same_machines(folder, options)
+        world = take_over(folder, scenario.cluster, options)
+        try:
+            prepare_containers(world, scenario, say)
+            return play(world)
+        finally:
+            world.undo_faults()
+            world.close()
+    with taken_down_on_error(folder, say):
+        world = start_swarm(folder, scenario, options, say)
+        try:
+            done = play(world)
+        finally:
+            world.close()
+        if options.keep and folder.exists:
+            start_keeper(folder)
+        else:
+            _take_down_after(done, folder, say)
+    return done
+
+
+def _require_same_machines(folder: StateFolder, options: LiveOptions) -> None:
+    hosts = folder.load().hosts
+    named = [entry.partition("=")[0] for entry in options.on]
+    if hosts is not None and named and not {one.context for one in hosts.machines} <= set(named):
+        places = ", ".join(one.name for one in hosts.machines)
+        raise FailedPrecondition(
+            f"the live swarm '{folder.name}' is on {places}: leave out --on, or use another --name"
+        )
+
+
+def _take_down_after(done: Run, folder: StateFolder, say: Say) -> None:
+    try:
+        _say_what_is_left(take_down(folder), folder, say)
+    except KeyboardInterrupt:
+        raise InterruptedRun(done) from None
+
+
+def _say_what_is_left(ended: TakenDown, folder: StateFolder, say: Say) -> None:
+    if ended.warning:
+        say(f"not finished: {ended.warning}")
+        say(f"try again: simswarm live down --name {folder.name}")
+
+
+def start_swarm(
+    folder: StateFolder, scenario: Scenario, options: LiveOptions, say: Say = lambda text: None
+) -> AnyLiveWorld:
+    """Create the folder and the hosts of a new live swarm; its nodes are added, not booted.
+
+    Raises:
+        FailedPrecondition: a swarm of this name is there.
+        Unavailable: the hosts don't start.
+    """
+    if options.engine == "none":
+        folder.create("none")
+    else:
+        _start_hosts(folder, scenario, options, say)
+    is_docker = options.kind == "docker"
+    world = DockerWorld(folder) if is_docker else LiveWorld(folder, level=scenario.x_trace)
+    try:
+        world.supervise()
+        if isinstance(world, DockerWorld):
+            names = names_of(scenario).nodes
+            world.describe_hosts([joining_config(scenario.cluster, name) for name in names])
+        if world.fleet is not None:
+            running = world.start_engines()
+            note = version_note(scenario.cluster.engine, running)
+            say(note or f"the hosts run Docker Engine {running}")
+        prepare_containers(world, scenario, say)
+        for config in node_configs(scenario.cluster):
+            world.add(config)
+    except BaseException:
+        world.close()
+        raise
+    return world
+
+
+def plan_hosts(scenario: Scenario, options: LiveOptions) -> HostPlan:
+    """Find the machines, and deal the scenario's nodes out to them; change nothing.
+
+    Raises:
+        Unavailable: a machine doesn't answer, or must not be used.
+    """
+    with needed_by("simswarm live"):
+        from simswarm.live.hosts.choice import find_machines
+
+    names = tuple(names_of(scenario).nodes)
+    machines = find_machines(options.on)[: len(names)]
+    return HostPlan(machines, names, release_for(scenario.cluster.engine))
+
+
+def _start_hosts(folder: StateFolder, scenario: Scenario, options: LiveOptions, say: Say) -> None:
+    with needed_by("simswarm live"):
+        from simswarm.live.hosts import start
+
+    plan = plan_hosts(scenario, options)
+    start.check_engines(plan, say)
+    if "engine" not in scenario.cluster.model_fields_set:
+        plan = start.with_available_release(plan, say)
+    record = folder.create("docker", plan, options.kind)
+    plan = start.prepare_machines(record.label, plan, say)
+    folder.save(replace(record, hosts=plan))
+    start.start_hosts(record.label, plan, say)
+
+
+@contextmanager
+def taken_down_on_error(folder: StateFolder, say: Say) -> Iterator[None]:
+    """Take a new swarm down if this block raises an exception."""
+    try:
+        yield
+    except BaseException:
+        if folder.known is not None:  # This block has created it.
+            numbers = (signal.SIGINT, signal.SIGTERM)  # A second Ctrl-C must not stop this.
+            handlers = [signal.signal(number, signal.SIG_IGN) for number in numbers]
+            _say_what_is_left(take_down(folder, gently=False), folder, say)
+            for number, handler in zip(numbers, handlers, strict=True):
+                signal.signal(number, handler)
+        raise

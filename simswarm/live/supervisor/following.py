@@ -1,0 +1,98 @@
+"""Follow the traces of all running nodes, and determine up to which time they are complete.
+
+    supervisor ── Mark ──> node ── Reached ──> its trace ──> observed until
+
+In the file, a quiet node looks the same as one whose trace has stopped. So each node is regularly
+asked to write how far its trace is complete, and the observed time waits for the slowest node. A
+disk or a process that hangs for some seconds delays the run, but nothing is checked without its
+records.
+
+Invariants:
+    I1. Everything that a running node observed before `observed_until` has been read.
+    I2. A node that writes nothing for `LONGEST_SILENCE` ends the observation.
+
+Not here: nodes whose process has ended, and merging by time (`world.py`).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+
+from simswarm.live.supervisor.node import LiveNode
+from simswarm.swarm.base.errors import Unavailable
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.worlds.live.control import Mark
+from simswarm.worlds.live.traces import Entry, Observed, Reached
+
+MARK_PERIOD: Duration = 25 * MILLISECOND
+"""Interval between requests to a node while the supervisor has something to do."""
+IDLE_MARK_PERIOD: Duration = 250 * MILLISECOND
+STALL: Duration = SECOND
+"""A silence of this length counts as a fault of this machine that may have had consequences."""
+LONGEST_SILENCE: Duration = 30 * SECOND
+
+
+class Unobserved(Unavailable):
+    """A node's actions can't be observed completely any more, so the run can't be judged."""
+
+
+@dataclass(eq=False, repr=False)
+class TraceFollower:
+    """Reads the traces of all nodes."""
+
+    _hosts: Mapping[str, LiveNode]
+    _add: Callable[[str, Entry], None]
+    """Called with each entry and its node's name."""
+    _on_host_fault: Callable[[str], None]
+    """Called with a description of each fault that this machine causes."""
+    _asked: Instant = 0
+
+    def read(self, *, is_urgent: bool = True) -> None:
+        """Read new trace lines of all nodes, and ask the nodes to confirm their traces.
+
+        `is_urgent`: something waits for the observed time to move on.
+        """
+        now = time.monotonic_ns()
+        asks = now - self._asked >= (MARK_PERIOD if is_urgent else IDLE_MARK_PERIOD)
+        for host in self._hosts.values():
+            self.read_one(host)
+            if host.is_followed:
+                self._check_silence(host, host.silence(now))
+                if asks:
+                    host.send(Mark())
+        if asks:
+            self._asked = now
+
+    def read_one(self, host: LiveNode) -> bool:
+        """Read one node's new trace lines; False if there are none."""
+        entries = host.read_trace()
+        for entry in entries:
+            host.reached = max(host.reached, entry.at)
+            if isinstance(entry, Reached):
+                continue
+            self._add(host.name, entry)
+            if isinstance(entry, Observed) and entry.kind == "live.waited":
+                fields = dict(entry.fields)
+                lasted = f"{fields['duration']:.1f} s"
+                self._on_host_fault(f"{host.name} waited {lasted} for {fields['what']}")
+        return bool(entries)
+
+    def observed_until(self, now: Instant) -> Instant:
+        """Return the time (CLOCK_MONOTONIC) up to which all traces are complete, at most `now`."""
+        reached = [host.reached for host in self._hosts.values() if host.is_followed]
+        return min(now, *reached) if reached else now
+
+    def _check_silence(self, host: LiveNode, silence: Duration) -> None:
+        if silence > LONGEST_SILENCE:
+            raise Unobserved(
+                f"{host.name} has written nothing to its trace for {silence // SECOND} s although "
+                f"its process is running: its disk hangs, or the process is suspended"
+            )
+        if silence > STALL:
+            host.stalled = silence
+        elif host.stalled:
+            lasted = f"{host.stalled / SECOND:.1f} s"
+            self._on_host_fault(f"{host.name} was stalled for {lasted}: its disk or its process")
+            host.stalled = 0

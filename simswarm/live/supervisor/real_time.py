@@ -1,0 +1,456 @@
+"""A swarm that runs in real time, with the simulator's interface.
+
+`run(until)` lets real time pass, and handles callbacks and the nodes' trace entries in the order of
+their times (this machine's CLOCK_MONOTONIC). The observed time, `now`, is at least `LAG` behind the
+machine's clock, because entries arrive late. An entry that arrives even later is placed where it
+arrives. The other methods act at once and return; their consequences appear in the trace.
+
+Invariant: if something can't be observed any more, `run` raises `Unobserved`.
+
+Not here: simswarm's nodes (`world.py`), timelines and verdicts (`runner/`).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import time
+from collections.abc import Callable, Iterable
+from concurrent.futures import Future
+from statistics import median, median_low
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+
+from simswarm.extras import needed_by
+from simswarm.live.hosts.links import measured_pairs
+from simswarm.live.supervisor.following import STALL, Unobserved
+from simswarm.live.supervisor.listens import EarlyListens
+from simswarm.live.supervisor.notes import RepeatedNotes
+from simswarm.live.supervisor.state import StateFolder
+from simswarm.swarm.base.effects import Field
+from simswarm.swarm.base.errors import SimswarmError, Unavailable, Unsupported, describe_os_error
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.store import Change
+from simswarm.worlds.live.guest.lan import ROUND_TRIPS
+from simswarm.worlds.live.guest.orders import (
+    ExitContainer,
+    Exited,
+    MakeUnhealthy,
+    MeasureRoundTrips,
+    PowerOff,
+    SyncDisk,
+)
+from simswarm.worlds.live.interrupts import deferred_interrupts
+from simswarm.worlds.live.traces import Applied, Entry, Observed, Seen
+from simswarm.worlds.live.watch import RaftSeen
+from simswarm.worlds.sim.base_world import AnyMachine, BaseWorld
+from simswarm.worlds.sim.calls import Calls
+from simswarm.worlds.sim.digest import Digest
+from simswarm.worlds.sim.kernel import SimEnvironment
+from simswarm.worlds.sim.machine.images import ImageBehaviour, Images
+from simswarm.worlds.sim.machine.registry import Registry
+from simswarm.worlds.sim.network.faults import NetworkFaults
+from simswarm.worlds.sim.network.profiles import Profile, perfect
+from simswarm.worlds.sim.network.topology import PhysicalNetwork
+from simswarm.worlds.sim.recorder import Recorder, RecordSink
+
+if TYPE_CHECKING:
+    from simswarm.live.hosts.fleet import Fleet
+    from simswarm.live.hosts.task_images import TaskImages
+
+T = TypeVar("T")
+LAG: Duration = 30 * MILLISECOND
+"""Longer than a step and the writing of its records take, unless `live.slow_step` is recorded."""
+TURN_SECONDS = 0.01
+"""Interval for reading traces and running due callbacks."""
+READ_PERIOD: Duration = 10 * MILLISECOND
+
+
+class _Boot(NamedTuple):
+    began: Instant
+    due: Instant
+    """The observed time before which the node shouldn't be up."""
+
+
+class RealTimeWorld(BaseWorld[AnyMachine]):
+    """The time, the trace and the hosts of one live swarm. A subclass has its nodes."""
+
+    def __init__(self, state: StateFolder) -> None:
+        """Connect to a swarm.
+
+        Raises:
+            Unavailable: it has hosts, and one of them can't be reached.
+        """
+        self.state = state
+        self.record = state.load()
+        state.refuse_special_files()
+        self.fleet: Fleet | None = None
+        """The hosts; None if the nodes are processes of this machine."""
+        self.task_images: TaskImages | None = None
+        if self.record.hosts is not None:
+            with needed_by("simswarm live"):
+                from simswarm.live.hosts.fleet import Fleet
+                from simswarm.live.hosts.task_images import TaskImages
+
+            self.fleet = Fleet(self.record.label, self.record.hosts)
+            self.task_images = TaskImages(self.fleet)
+        # The trace of a swarm that is up already is read from its beginning.
+        env = SimEnvironment(0 if self.record.origin else time.monotonic_ns() - LAG)
+        self.observers: list[RecordSink] = []
+        """The observers of the trace; append to this list before the first boot."""
+        recorder = Recorder(env, "full", self.observers)
+        faults = NetworkFaults(self._apply_faults)
+        super().__init__(env, recorder, faults, Calls(env), Digest(hashes=False))
+        self.on_applied: Callable[[str, tuple[Change, ...], int], None] = lambda *entry: None
+        """Called with a manager's name and the changes and index of an entry that it applied."""
+        self.on_raft: Callable[[str, RaftSeen], None] = lambda *seen: None
+        """Called with a manager's name and an activity of its Raft."""
+        self.on_host_fault: Callable[[Instant, str], None] = lambda at, text: None
+        """Called with the time and description of each fault that this machine has caused."""
+        self.last_host_fault = ""
+        """The last fault that this machine has caused."""
+        self.host_faults = RepeatedNotes()
+        """All faults that this machine has caused since the swarm was up."""
+        self.images = Images()
+        """The images as the scenario describes them."""
+        self.registry = Registry(self.images)
+        """Only tells the behaviour of images: nothing is pulled or pushed in a live run."""
+        self.resources = contextlib.ExitStack()
+        """Closed with this world."""
+        self._without_power: set[str] = set()
+        """The nodes whose containers have ended with them, as far as the trace has come."""
+        self.own_boot_time = None if self.fleet is None else 0
+        self._engine_start: Duration = 0
+        """The time that the first start of the hosts' engines took; 0 if it isn't known."""
+        self._own_boot_times: list[Duration] = []
+        self._boots: dict[str, _Boot] = {}
+        """The hosts that were off, and whose nodes are starting."""
+        self._stopping: set[str] = set()
+        self._keeps_writes: dict[str, str] = {}
+        """By host: the reason why its disk can't lose unsynced writes, or an empty text."""
+        self.fault_warnings: dict[str, None] = {}
+        """The faults that were weaker than the scenario asked for."""
+        self._early_listens = EarlyListens()
+        self._last_turn = 0
+        self._loop = asyncio.new_event_loop()
+        self._loop.set_exception_handler(self._on_bug)
+        self._failure: BaseException | None = None
+
+    def _collect(self, now: Instant, due: float) -> Instant:
+        """Add what the nodes have observed, and return the time up to which that is complete.
+
+        Nothing is scheduled before `due`.
+        """
+        raise NotImplementedError
+
+    def _on_exited(self, name: str, exit: Exited) -> None:
+        """Handle a program of a host that has ended by itself."""
+        raise NotImplementedError
+
+    def missing(self) -> list[str]:
+        """Return the nodes that should run but don't."""
+        raise NotImplementedError
+
+    def start_engines(self) -> str:
+        """Start the engines of new hosts, and return their version of Docker.
+
+        Raises:
+            Unavailable: an engine doesn't start.
+        """
+        assert self.fleet is not None, "only hosts have engines"
+        began = time.monotonic_ns()
+        self._save(engine_version=self.fleet.start_engines())
+        self.own_boot_time = self._engine_start = time.monotonic_ns() - began
+        return self.record.engine_version
+
+    def _save(self, **changes: Any) -> None:
+        self.record = replace(self.record, **changes)
+        self.state.save(self.record)
+
+    def supervise(self, timeout: float = 0.0) -> None:
+        """Take the swarm's lock until `close`: only its holder starts and ends nodes.
+
+        Raises:
+            FailedPrecondition: another supervisor still holds it after `timeout` seconds.
+        """
+        self.resources.enter_context(self.state.supervised(timeout))
+
+    # ── power ────────────────────────────────────────────────────────────────────────────────
+
+    def begin_boot(self, name: str, at_least: Duration) -> None:
+        self._boots[name] = _Boot(time.monotonic_ns(), self.now + at_least)
+
+    def is_booting(self, name: str) -> bool:
+        return name in self._boots
+
+    def is_stopping(self, name: str) -> bool:
+        return name in self._stopping
+
+    def _on_ready(self, name: str) -> Instant:
+        """Note that a booting host could run its node now; return the time at which it should."""
+        boot = self._boots[name]
+        if not self._own_boot_times and self.own_boot_time:
+            self._own_boot_times.append(self.own_boot_time)
+        self._own_boot_times.append(time.monotonic_ns() - boot.began)
+        self.own_boot_time = median_low(self._own_boot_times)
+        return max(self.now, boot.due)
+
+    def _record_start(self, name: str, at: Instant | None = None) -> None:
+        """Record that a node's process is started or, after a boot, that the node is up."""
+        self._boots.pop(name, None)
+        number = self.host(name).boot_number
+        kind = "process.restart" if number > 1 else "process.boot"
+        fields = ("targets", (name,)), ("boot", number)
+        self.add_entry(name, Observed(at or time.monotonic_ns(), kind, fields))
+
+    def _record_crash(
+        self, name: str, lose: str, *, reason: str = "", containers: str = "die"
+    ) -> None:
+        """Record the end of a node. One that was still booting has been down all the time."""
+        self._stopping.discard(name)
+        if self._boots.pop(name, None) is not None and lose == "unsynced":
+            return
+        more = {} if containers == "die" else {"containers": containers}
+        self._fault(name, "process.crash", lose=lose, reason=reason, **more)
+        if lose == "unsynced" and (why := self._keeps_writes.get(name)):
+            self.observe(name, "live.nothing_lost", reason=why)
+            text = f"the crash of {name} lost no unsynced writes: its host has no loop device"
+            self.fault_warnings[f"{text} ({why})"] = None
+
+    def power_off(self, name: str) -> None:
+        """Switch off a host whose node is down: it doesn't even refuse connections any more."""
+        assert self.fleet is not None, "only hosts have power"
+        self.fleet.tell(name, PowerOff("nothing", is_silent=True))
+
+    def is_registered(self, name: str) -> bool:
+        """Return True: as for an operator, only the managers' list of nodes tells."""
+        return True
+
+    # ── faults ───────────────────────────────────────────────────────────────────────────────
+
+    def exit_container(self, node: str, task: str, code: int) -> bool:
+        """Let a task's container exit. Only a stand-in can have another code than 137."""
+        self._tell_host(node, ExitContainer(task, code))
+        return True
+
+    def make_unhealthy(self, node: str, task: str) -> None:
+        """Let a task's stand-in fail all further health checks."""
+        self._tell_host(node, MakeUnhealthy(task))
+
+    def _tell_host(self, node: str, order: ExitContainer | MakeUnhealthy) -> None:
+        if self.fleet is None:
+            raise Unsupported("containers in memory take no orders")
+        self.fleet.tell(node, order)
+
+    def set_image(self, name: str, behaviour: ImageBehaviour) -> None:
+        """Change an image's behaviour for the containers that are created or started later."""
+        self.images.set(name, behaviour)
+        if self.task_images is not None:
+            self.task_images.follow(self.images)
+
+    @property
+    def stand_ins(self) -> list[str]:
+        """The images that the stand-in replaces."""
+        return [] if self.task_images is None else self.task_images.stand_ins
+
+    def use_profile(self, profile: Profile) -> None:
+        """Measure the hosts' LAN and sync their disks; then act the network of a profile.
+
+        Raises:
+            Unavailable: a host fails to do so.
+        """
+        fleet = self.fleet
+        if fleet is None:
+            return
+        synced = {name: host.ask(SyncDisk(), str) for name, host in fleet.hosts.items()}
+        self._keeps_writes = {name: self._wait_for(why) for name, why in synced.items()}
+        pings = {
+            (one, other): fleet.hosts[one].ask(
+                MeasureRoundTrips(fleet.plan.number(other)), tuple[float, ...]
+            )
+            for one, other in measured_pairs(fleet.plan)
+        }
+        for (one, other), ping in pings.items():
+            seconds = self._wait_for(ping)
+            fields = ("target", other), ("seconds", seconds), ("lost", ROUND_TRIPS - len(seconds))
+            self._recorder.record(one, "live.round_trips", fields)
+            if seconds:
+                fleet.links.use_own_latency(one, other, round(median(seconds) * SECOND / 2))
+        fleet.links.profile = profile
+        self._apply_faults()
+        self.run(time.monotonic_ns())
+
+    def _wait_for(self, answer: Future[T]) -> T:
+        """Let time pass until a host has answered."""
+        while not answer.done():
+            self.run(time.monotonic_ns())
+        return answer.result()
+
+    def _apply_faults(self) -> None:
+        if self.fleet is not None:
+            self.fleet.apply_faults(self._faults)
+
+    def undo_faults(self) -> None:
+        """End all link faults and pauses."""
+        self.use_topology(PhysicalNetwork())
+        if self.fleet is not None:
+            self.fleet.links.profile = perfect()
+            self._apply_faults()
+        if self._faults.in_force:
+            self.heal()
+        for name in self.hosts:
+            self.resume(name)
+        # Give the orders time to leave.
+        with deferred_interrupts():
+            self._loop.run_until_complete(asyncio.sleep(READ_PERIOD / SECOND))
+
+    # ── time ─────────────────────────────────────────────────────────────────────────────────
+
+    @property
+    def wall_origin(self) -> Instant:
+        """The time of the machine's wall clock at t = 0, in nanoseconds since 1970."""
+        return time.time_ns() - (time.monotonic_ns() - self.origin)
+
+    def lateness(self) -> Duration:
+        """Return how far the observed time is behind the machine's."""
+        return max(0, time.monotonic_ns() - self.now)
+
+    @property
+    def has_origin(self) -> bool:
+        """True once t = 0 is set."""
+        return self._recorder.origin is not None
+
+    def mark_origin(self) -> None:
+        """Set the current observed time as t = 0, because the swarm is up."""
+        super().mark_origin()
+        if not self.record.origin:
+            self._save(origin=self.now)
+
+    def use_origin(self) -> None:
+        """Use the time when the swarm was first up as t = 0, for an observer."""
+        self._recorder.origin = self.record.origin or self.now
+
+    def observe(self, node: str, kind: str, **fields: Field) -> None:
+        """Add a record of what happens now, with the machine's time, to the trace."""
+        # A command has ended when its answer came, and the observed time may be seconds behind.
+        at = self.now if kind == "call" else time.monotonic_ns()
+        self.add_entry(node, Observed(at, kind, tuple(fields.items())))
+
+    def early_records(self, kind: str) -> list[TraceRecord]:
+        """Return the records of a kind that observers will get only once t = 0 is marked."""
+        return self._recorder.buffered(kind)
+
+    def add_step(self, node: str, step: object) -> None:
+        """Do nothing: a live run has no digest."""
+
+    def add_entry(self, node: str, entry: Entry) -> None:
+        """Handle an entry of a node's trace at its time."""
+        self.env.call_at(max(entry.at, self.now), self._take, (node, entry))
+
+    def _take(self, delivery: tuple[str, Entry]) -> None:
+        node, entry = delivery
+        match entry:
+            case Applied(index=index, changes=changes):
+                self.on_applied(node, changes, index)
+            case Seen(seen=seen):
+                self.on_raft(node, seen)
+            case Observed(kind=kind) if node in self._without_power and kind.startswith("engine."):
+                pass  # It happened between the record of the crash and the crash itself.
+            case Observed():
+                for one in self._early_listens.in_order(entry):
+                    self._recorder.record(node, one.kind, one.fields)
+
+    def when_done(self, work: Future[T], on_result: Callable[[T], object]) -> None:
+        """Pass on the result of another thread, at the observed time at which it ended."""
+
+        def deliver(done: Future[T]) -> None:
+            try:
+                on_result(done.result())
+            except Unavailable as error:
+                self._record_host_fault(error.message)
+
+        def schedule(done: Future[T]) -> None:
+            self.env.call_at(time.monotonic_ns(), deliver, done)
+
+        def hand_over(done: Future[T]) -> None:
+            with contextlib.suppress(RuntimeError):  # The world has been closed.
+                self._loop.call_soon_threadsafe(schedule, done)
+
+        work.add_done_callback(hand_over)
+
+    def run(self, until: Instant) -> None:
+        """Let time pass until the observed time is `until`."""
+        with deferred_interrupts() as interrupts:
+            self._loop.run_until_complete(self._until(until, interrupts))
+
+    async def _until(self, until: Instant, interrupts: list[int]) -> None:
+        while self.env.now < until and not interrupts:
+            try:
+                self._turn(until)
+            except OSError as error:
+                raise Unobserved(f"simswarm itself failed: {describe_os_error(error)}") from error
+            if self._failure is not None:
+                raise self._failure
+            await asyncio.sleep(TURN_SECONDS)
+
+    def _turn(self, until: Instant) -> None:
+        """Run everything that is due before the time for which all traces are complete."""
+        now = time.monotonic_ns()
+        if 0 < self._last_turn < now - STALL and any(host.up for host in self.hosts.values()):
+            lasted = (now - self._last_turn) / SECOND
+            self._record_host_fault(f"simswarm itself was stalled for {lasted:.1f} s")
+        self._last_turn = now
+        self._read_hosts(now)
+        due = min(self.env.next_due(), until)
+        horizon = min(self._collect(now, due), now - LAG, until)
+        if horizon > self.now:
+            self.env.run(until=horizon)
+
+    def _read_hosts(self, now: Instant) -> None:
+        if self.fleet is None:
+            return
+        try:
+            self.fleet.check(now)
+        except Unavailable as error:
+            raise Unobserved(error.message) from None
+        for name, host in self.fleet.hosts.items():
+            while host.news:
+                news = host.news.popleft()
+                if isinstance(news, Exited):
+                    self._on_exited(name, news)
+                else:
+                    at = host.machine.clock.from_monotonic(news.at)
+                    self.add_entry(name, Observed(at, news.kind, news.fields))
+
+    def _record_host_fault(self, text: str) -> None:
+        """Record a fault that this machine has caused."""
+        self.last_host_fault = text
+        if self._recorder.origin is not None:
+            at = time.monotonic_ns() - self.origin
+            if self.host_faults.add(text, at):
+                self.observe("", "live.host_fault", text=text)
+            self.on_host_fault(at, text)
+
+    def _on_bug(self, _: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+        error = context.get("exception")
+        failure = error or SimswarmError(str(context.get("message")))
+        self._failure = self._failure or failure
+
+    def close(self) -> None:
+        """Disconnect from the swarm, which keeps running."""
+        with deferred_interrupts():
+            self.resources.close()
+            self._loop.run_until_complete(_cancelled(asyncio.all_tasks(self._loop)))
+            self._loop.run_until_complete(self._loop.shutdown_default_executor())
+            self._loop.close()
+            if self.fleet is not None:
+                self.fleet.close()
+
+
+async def _cancelled(tasks: Iterable[asyncio.Task[Any]]) -> None:
+    """Cancel tasks and wait for their end."""
+    waiting = [task for task in tasks if task is not asyncio.current_task()]
+    for task in waiting:
+        task.cancel()
+    await asyncio.gather(*waiting, return_exceptions=True)

@@ -1,0 +1,347 @@
+"""A live swarm of simswarm's nodes: add, boot and crash them, and follow their traces.
+
+    LiveWorld ──starts, kills──> node processes ──traces──> records, callbacks in `env`
+      └── orders: addresses, clients' calls ──> control sockets
+
+Invariants:
+    I1. The state folder names everything before it is started; `take_down` needs nothing else.
+    I2. A process that ends by itself is recorded as a crash with the reason it gave, and restarted
+        unless somebody has stopped it.
+    I3. The observed time never passes a time for which a running node's trace may be incomplete
+        (`following.py`); if it can't be completed, the run ends with `Unobserved`.
+
+Not here: the passing of time (`real_time.py`), the start of a swarm, timelines and verdicts
+(`runner/`), stopping everything (`takedown.py`).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection
+
+from simswarm.files.userfiles import make_subfolder, write_file
+from simswarm.live.supervisor.following import TraceFollower, Unobserved
+from simswarm.live.supervisor.hosted_node import HostedNode
+from simswarm.live.supervisor.local_node import LocalNode
+from simswarm.live.supervisor.node import Ending, LiveNode
+from simswarm.live.supervisor.real_time import RealTimeWorld
+from simswarm.live.supervisor.restarts import Restarts
+from simswarm.live.supervisor.state import NodeRecord, StateFolder
+from simswarm.swarm.base.effects import Reply
+from simswarm.swarm.base.errors import Unavailable, describe_os_error
+from simswarm.swarm.base.records import frame_file
+from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.model.config import NodeConfig
+from simswarm.swarm.node.credentials import IDENTITY_FILE
+from simswarm.worlds.live.control import (
+    AllowPrivileges,
+    Answer,
+    Links,
+    Listening,
+    Moved,
+    ProcessConfig,
+    Report,
+    Start,
+    Stop,
+)
+from simswarm.worlds.live.faults import HEALTHY, LinkTable
+from simswarm.worlds.live.guest.orders import Exited, ListPrograms, Program, ReadLog
+from simswarm.worlds.live.node_process import DISK_FOLDER
+from simswarm.worlds.sim.distributions import MILLION
+from simswarm.worlds.sim.network.faults import LinkFault
+
+PROCESS_CHECK_PERIOD: Duration = 100 * MILLISECOND
+
+
+class LiveWorld(RealTimeWorld[LiveNode]):
+    """All nodes of one live swarm."""
+
+    def __init__(self, state: StateFolder, *, level: str = "normal") -> None:
+        """Connect to a swarm; `level` is the trace level of nodes that are added."""
+        record = state.load()
+        configs = [state.process_config(record, node) for node in record.nodes]
+        super().__init__(state)
+        self._following = TraceFollower(self.hosts, self.add_entry, self._record_host_fault)
+        self._restarts = Restarts()
+        self._container_orders: tuple[AllowPrivileges, ...] = ()
+        """Sent to every process that this supervisor starts or takes over."""
+        self._level = level
+        self._starting: dict[str, None] = {}
+        self._next_check: Instant = 0
+        for config in configs:
+            self._adopt(config)
+
+    # ── nodes ────────────────────────────────────────────────────────────────────────────────
+
+    def add(self, config: NodeConfig, identity: bytes = b"") -> LiveNode:
+        """Add a new node that isn't booted yet.
+
+        `identity` is the record of the identity file, for a node that has its certificates already
+        (`node/credentials.py`).
+        """
+        node = NodeRecord(self._with_gossip(config), self._level)
+        process = self.state.process_config(self.record, node)
+        self.state.node(config.name)
+        if identity:
+            folder = make_subfolder(self.state.node(config.name), DISK_FOLDER, private=True)
+            write_file(folder / IDENTITY_FILE, frame_file((identity,)))
+        self._save(nodes=(*self.record.nodes, node))
+        return self._adopt(process)
+
+    def _use(self, config: NodeConfig) -> None:
+        host = self.host(config.name)
+        host.use(replace(host.process_config, node=self._with_gossip(config)))
+        configs = [host.process_config for host in self.hosts.values()]
+        self._save(nodes=tuple(NodeRecord(config.node, config.level) for config in configs))
+
+    def _with_gossip(self, config: NodeConfig) -> NodeConfig:
+        """Turn gossip on if containers are real, because published ports need it."""
+        return replace(config, gossip=config.gossip or self.record.engine == "docker")
+
+    def _adopt(self, config: ProcessConfig) -> LiveNode:
+        node: LiveNode
+        if self.fleet is None:
+            node = LocalNode(config, self.state, self._on_report)
+        else:
+            node = HostedNode(config, self.state, self._on_report, self.fleet)
+        self.hosts[node.name] = node
+        self.resources.callback(node.close)
+        return node
+
+    def attach(self, *, skip: bool = False) -> list[str]:
+        """Take over the running processes; returns the nodes that are down.
+
+        Reads their traces from the beginning, unless `skip`.
+        """
+        running = self._running_nodes()
+        for name, host in self.hosts.items():
+            host.boot_number = max(host.boot_number, 1)
+            if skip:
+                host.skip_trace()
+            if name in running:
+                host.attach(self._loop, running[name])
+                self._send_container_orders(host)
+        return [name for name in self.hosts if name not in running]
+
+    def _running_nodes(self) -> dict[str, int]:
+        """Return the nodes that have a process, with its id if it is one of this machine."""
+        if self.fleet is None:
+            return {name: pid for pid, name in self.state.processes().items()}
+        programs = self.fleet.ask_all(lambda host: ListPrograms(), list[Program])
+        return {name: 0 for name, running in programs.items() if "node" in running}
+
+    def boot(self, name: str) -> bool:
+        """Start a node's process; False if it is up already.
+
+        Nodes whose processes are started together also boot together.
+        """
+        host = self.host(name)
+        if host.up:
+            return False
+        self._restarts.cancel(name)
+        self._without_power.discard(name)
+        try:
+            host.start(self._loop)
+        except OSError as error:
+            if self._recorder.origin is None:
+                raise
+            self._schedule_restart(host, f"could not be started: {describe_os_error(error)}")
+            return True
+        self._send_container_orders(host)
+        if not self.is_booting(name):
+            self._record_start(name)
+            self._starting[name] = None
+        return True
+
+    def crash(
+        self,
+        name: str,
+        lose: str = "nothing",
+        *,
+        silent: bool | None = None,
+        containers: str = "die",
+    ) -> bool:
+        """End a node at once. False: it is down already.
+
+        Args:
+            name: The node.
+            lose: `disk`: delete its files, too. `unsynced` loses nothing without a host.
+            silent: Ignored: a host goes silent unless it loses nothing, a process never does.
+            containers: `run`: only the node's process ends. `stop`: dockerd does too.
+        """
+        host = self.host(name)
+        host.should_run = False
+        self._restarts.cancel(name)
+        if not host.up:
+            self.state.mark_stopped(name)
+            return False
+        self._record_crash(name, lose, containers=containers)
+        host.kill(lose, containers)
+        self._ended(host, containers=containers)
+        return True
+
+    def _ended(self, host: LiveNode, containers: str = "die") -> None:
+        """Fail the open calls to a process that has ended."""
+        self._starting.pop(host.name, None)
+        self._start_listening_nodes()
+        self._calls.node_lost(host.name, time.monotonic_ns() - self.now)
+        if containers == "die":
+            self._without_power.add(host.name)
+
+    def shut_down(self, name: str) -> bool:
+        """Ask a node to stop gracefully. False: it is down."""
+        host = self.host(name)
+        host.should_run = False
+        if host.up:
+            self._stopping.add(name)
+            self.state.mark_stopped(name)
+        host.send(Stop())
+        return host.up
+
+    def configure_containers(self, *, allow_privileges: bool) -> None:
+        """Tell all nodes whether containers may have power over the host."""
+        self._container_orders = (AllowPrivileges(allow_privileges),)
+        for host in self.hosts.values():
+            self._send_container_orders(host)
+
+    def _send_container_orders(self, host: LiveNode) -> None:
+        for order in self._container_orders:
+            host.send(order)
+
+    def _apply_faults(self) -> None:
+        super()._apply_faults()
+        for host in self.hosts.values():
+            self._send_links(host)
+
+    def _send_links(self, host: LiveNode) -> None:
+        """Without hosts, whose kernels would do it, let a node's transport apply the faults."""
+        if self.fleet is None:
+            host.send(Links(self._table(host.name)))
+
+    def _table(self, source: str) -> LinkTable:
+        table = []
+        for target in sorted(self.hosts):
+            condition = self._faults.condition(source, target)
+            fault = LinkFault(loss=MILLION) if condition.cut else condition.fault
+            if fault != HEALTHY:
+                table.append((target, fault))
+        return tuple(table)
+
+    # ── reports of processes ─────────────────────────────────────────────────────────────────
+
+    def _on_report(self, host: LiveNode, report: Report) -> None:
+        match report:
+            case Listening() if self.is_booting(host.name):
+                self.env.call_at(
+                    self._on_ready(host.name), self._end_boot, (host, host.boot_number)
+                )
+            case Listening():
+                if self._engine_start and self._recorder.origin is None:
+                    self.own_boot_time = self._engine_start + time.monotonic_ns() - host.started_at
+                self._start_listening_nodes()
+            case Answer(id, frame, last):
+                # After the observations that led to it.
+                self.env.call_at(time.monotonic_ns(), self._calls.replied, Reply(id, frame, last))
+
+    def _start_listening_nodes(self) -> None:
+        """Boot nodes that were started together once all of them listen; tell the others."""
+        if not self._starting or not all(self.hosts[name].listening for name in self._starting):
+            return
+        started, self._starting = self._starting, {}
+        self._start_nodes(started)
+
+    def _end_boot(self, boot: tuple[LiveNode, int]) -> None:
+        host, number = boot
+        if host.up and host.boot_number == number:
+            self._record_start(host.name)
+            self._start_nodes((host.name,))
+
+    def _start_nodes(self, started: Collection[str]) -> None:
+        endpoints = self._endpoints()
+        for node in self.hosts.values():
+            self._send_links(node)
+            node.send(Start(endpoints) if node.name in started else Moved(endpoints))
+
+    def _endpoints(self) -> tuple[tuple[str, tuple[str, int]], ...]:
+        return tuple(
+            (host.config.address, host.endpoint)
+            for _, host in sorted(self.hosts.items())
+            if host.endpoint is not None
+        )
+
+    # ── traces, and processes that end by themselves ─────────────────────────────────────────
+
+    def _collect(self, now: Instant, due: float) -> Instant:
+        self._following.read(is_urgent=self._following.observed_until(now) <= due <= now)
+        self._check_processes()
+        killed = (host.complete_until(now) for host in self.hosts.values())
+        return min((self._following.observed_until(now), *killed))
+
+    def _on_exited(self, name: str, exit: Exited) -> None:
+        assert self.fleet is not None, "only hosts report this"
+        if exit.program == "engine":
+            log = self.fleet.ask(name, ReadLog("engine"), str)
+            raise Unobserved(f"the Docker engine of {name} has ended:\n{log}")
+        node = self.hosts[name]
+        assert isinstance(node, HostedNode)
+        node.on_exited(exit)
+
+    def _check_processes(self) -> None:
+        now = time.monotonic_ns()
+        if now < self._next_check:
+            return
+        self._next_check = now + PROCESS_CHECK_PERIOD
+        for host in self.hosts.values():
+            ending = host.ended()
+            if ending is not None:
+                self._on_ended(host, ending)
+        for name in self._restarts.take_due(now):
+            if self.state.is_stopped(name):
+                self.hosts[name].should_run = False
+            else:
+                self.boot(name)
+
+    def _on_ended(self, host: LiveNode, ending: Ending) -> None:
+        """Handle the end of a process that this supervisor didn't end."""
+        while self._following.read_one(host):
+            pass
+        if self._recorder.origin is None:
+            raise Unavailable(f"{host.name} did not start: {ending.reason}\n{host.log_tail()}")
+        self._record_crash(host.name, "nothing", reason=ending.reason)
+        self._ended(host)
+        if not self.state.exists:
+            raise Unobserved(f"the live swarm '{self.record.name}' was taken down or moved")
+        if ending.is_trace_incomplete or host.is_trace_torn:
+            raise Unobserved(f"the trace of {host.name} ends early: {ending.reason}")
+        if ending.was_stopped or self.state.is_stopped(host.name):
+            host.should_run = False
+        else:
+            self._schedule_restart(host, f"died: {ending.reason}")
+
+    def _schedule_restart(self, host: LiveNode, why: str) -> None:
+        """Schedule the restart of a node that is down although the scenario didn't stop it."""
+        self._record_host_fault(f"{host.name} {why}")
+        host.should_run = True
+        self._restarts.plan(host.name, time.monotonic_ns())
+
+    def missing(self) -> list[str]:
+        """Return the nodes that should run but don't."""
+        return [name for name, host in self.hosts.items() if host.should_run and not host.booted]
+
+    def wait_booted(self) -> None:
+        """Let time pass until every started process runs its node.
+
+        Raises:
+            Unavailable: a node didn't start in time.
+        """
+        limit = time.monotonic() + max(
+            (one.start_seconds for one in self.hosts.values()), default=0
+        )
+        while self.missing():
+            self.run(time.monotonic_ns())
+            missing = self.missing()
+            dead = [name for name in missing if not self.hosts[name].up]
+            if missing and (dead or time.monotonic() > limit):
+                name = (dead or missing)[0]
+                raise Unavailable(f"{name} did not start: {self.hosts[name].log_tail()}")

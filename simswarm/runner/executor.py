@@ -1,0 +1,291 @@
+"""Runs functions in processes of this machine, or on the workers of a Dask cluster.
+
+    local   a pool of processes, forked from one that has imported simswarm and run nothing
+    dask    `--scheduler ADDRESS`: all workers of that scheduler
+
+Both are a `concurrent.futures.Executor`, and sweeps and hunts use them in the same way. They pass
+plain values and names of functions, not code. So all workers need the same simswarm; one with
+another version is refused, even if it joins later.
+
+Invariants:
+    I1. No run is done by a worker with another version or engine number.
+    I2. A worker process does one job at a time, however many threads it has: planted bugs and
+        generators of faults exist once per process.
+
+Not here: the jobs (`job.py`, `hunt/search.py`).
+"""
+
+from __future__ import annotations
+
+import contextlib
+import multiprocessing
+import os
+import signal
+import sys
+import threading
+import warnings
+from collections.abc import Callable
+from concurrent.futures import BrokenExecutor, CancelledError, Executor, Future, ProcessPoolExecutor
+from multiprocessing.connection import wait
+from multiprocessing.context import BaseContext
+from types import ModuleType, TracebackType
+from typing import Any, TypeVar
+
+from simswarm import __version__
+from simswarm.extras import needed_by
+from simswarm.interpreter import safe_multiprocessing
+from simswarm.runner.dask_jobs import DaskExecutor, WorkersLost
+from simswarm.runner.results.result import ENGINE
+from simswarm.swarm.base.errors import FailedPrecondition
+
+T = TypeVar("T")
+KINDS = ("local", "dask")
+CONNECT_SECONDS = 10
+"""Seconds that a scheduler has to answer."""
+
+
+def identity() -> str:
+    """Name this process's simswarm. A worker must have the same one."""
+    return f"simswarm {__version__}, engine {ENGINE}"
+
+
+class Workers(Executor):
+    """An executor that accepts only workers with the same simswarm."""
+
+    remote = False
+    """True if the workers may have other files than this machine."""
+
+    def __init__(self, inner: Executor, count: int) -> None:
+        """`count`: the number of jobs that run at the same time."""
+        self.count = count
+        self._inner = inner
+
+    def submit(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
+        """Call a function of simswarm in a worker."""
+        return self._inner.submit(_run_in_worker, identity(), function, args, kwargs)
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        """Wait for the workers; after an error or Ctrl-C, abandon the unfinished jobs."""
+        self.shutdown(wait=kind is None)
+
+    def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
+        """Release the workers; with `wait` false, abandon the unfinished jobs."""
+        # a pool forgets its processes and its thread during shutdown
+        processes = dict(getattr(self._inner, "_processes", None) or {})
+        thread = getattr(self._inner, "_executor_manager_thread", None)
+        # Killed workers fail all their jobs. In Python 3.11 a cancelled one among them
+        # ends the pool's thread with a traceback, so that none is cancelled then.
+        self._inner.shutdown(wait=wait, cancel_futures=cancel_futures and wait)
+        if not wait:
+            for process in processes.values():
+                with contextlib.suppress(OSError, ValueError):
+                    process.terminate()
+            if thread is not None:
+                # the interpreter still uses it at exit
+                thread.join()
+
+
+class _SafePool(ProcessPoolExecutor):
+    """A pool of new interpreters that don't import from the current directory."""
+
+    def __init__(self, count: int, context: BaseContext) -> None:
+        with safe_multiprocessing():  # The pool's queues start the resource tracker.
+            super().__init__(count, context, _init_worker)
+
+    def submit(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
+        with safe_multiprocessing():  # Workers and the fork server are started on demand.
+            return super().submit(function, *args, **kwargs)
+
+
+class _WorkersWithoutMain(Workers):
+    """Local workers that don't import the main module, which would run a user's script again."""
+
+    def submit(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
+        # The pool starts its processes here, and multiprocessing has no option for this.
+        main, sys.modules["__main__"] = sys.modules["__main__"], ModuleType("__main__")
+        try:
+            return super().submit(function, *args, **kwargs)
+        finally:
+            sys.modules["__main__"] = main
+
+
+class _Cluster(Workers):
+    """The workers of a Dask scheduler."""
+
+    remote = True
+
+
+def result_of(future: Future[T], *, resumable: bool = False) -> T:
+    """Return the result of a job.
+
+    Args:
+        future: The job.
+        resumable: True if the caller keeps finished runs in a journal; the error then says so.
+
+    Raises:
+        WorkersLost: its worker or the scheduler is gone.
+    """
+    hint = "; finished runs are kept, and the same command continues" if resumable else ""
+    try:
+        return future.result()
+    except WorkersLost as error:
+        raise WorkersLost(error.message + hint) from None
+    except Exception as error:
+        gone = isinstance(error, BrokenExecutor | CancelledError)
+        if not gone and type(error).__name__ not in _WORKER_LOST:
+            raise
+        why = f"{type(error).__name__}: {error}".removesuffix(": ")
+        raise WorkersLost(f"a worker is gone ({why}){hint}") from error
+
+
+_WORKER_LOST = ("KilledWorker", "CommClosedError", "FutureCancelledError")
+"""Dask's errors for a lost worker, by name, because Dask is imported only when needed."""
+_one_at_a_time = threading.Lock()
+
+
+def _run_in_worker(
+    expected: str, function: Callable[..., T], args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> T:
+    """Run a job in a worker.
+
+    Raises:
+        FailedPrecondition: the worker has another simswarm.
+    """
+    if identity() != expected:
+        raise FailedPrecondition(f"a worker has {identity()}; here is {expected}: update it")
+    with _one_at_a_time:
+        return function(*args, **kwargs)
+
+
+def open_workers(
+    kind: str,
+    scheduler: str | None,
+    count: int | None,
+    *,
+    fork: bool = False,
+    notify: Callable[[str], None] = warnings.warn,
+) -> Workers:
+    """Start or connect to workers.
+
+    Args:
+        kind: `local` or `dask`.
+        scheduler: the address of a Dask scheduler.
+        count: the number of local processes; default: one per core.
+        fork: see `process_pool`.
+        notify: called with a message when a cluster has lost its last worker.
+
+    Raises:
+        FailedPrecondition: no workers are available; the message says what to do.
+    """
+    if kind not in KINDS:
+        raise FailedPrecondition(f"there is no executor '{kind}': {' or '.join(KINDS)}")
+    if kind == "local":
+        if scheduler is not None:
+            raise FailedPrecondition("--scheduler goes with --executor dask")
+        return process_pool(count, fork=fork)
+    if scheduler is None:
+        raise FailedPrecondition("--executor dask needs --scheduler, such as tcp://127.0.0.1:8786")
+    return dask_cluster(scheduler, notify)
+
+
+# ── this machine ─────────────────────────────────────────────────────────────────────────────
+
+
+def process_pool(
+    count: int | None = None, *, fork: bool = False, imports_main: bool = True
+) -> Workers:
+    """Return a pool of new processes; None: one per core.
+
+    `fork`: this process has changed nothing that affects a run, so workers may be copies of it.
+    That saves importing simswarm a second time (about 1 CPU s).
+
+    `imports_main`: False lets a script without `if __name__ == "__main__"` use the pool.
+    """
+    cores = os.cpu_count() or 1
+    count, limit = count or cores, max(64, 4 * cores)  # Each process takes about 100 MB.
+    if count > limit:
+        raise FailedPrecondition(
+            f"jobs: expected at most {limit} processes, found {count:,}; "
+            f"more than one per core ({cores}) isn't faster"
+        )
+    if fork and sys.platform == "linux" and threading.active_count() == 1:
+        pool = ProcessPoolExecutor(count, multiprocessing.get_context("fork"), _init_worker)
+        pool.submit(identity)  # forks all workers now, before a progress bar starts its thread
+        return Workers(pool, count)
+    method = "forkserver" if "forkserver" in multiprocessing.get_all_start_methods() else "spawn"
+    context = multiprocessing.get_context(method)
+    context.set_forkserver_preload(["simswarm.analysis.sweep.job"])
+    pool = _SafePool(count, context)
+    return Workers(pool, count) if imports_main else _WorkersWithoutMain(pool, count)
+
+
+def _init_worker() -> None:
+    """Initialise a worker of this machine."""
+    # Ctrl-C reaches every process of a terminal; only the first one handles it
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)
+    threading.Thread(target=_end_with_parent, daemon=True).start()
+
+
+def _end_with_parent() -> None:
+    """End this worker when its parent process was killed."""
+    parent = multiprocessing.parent_process()
+    if parent is not None:
+        wait([parent.sentinel])
+        os._exit(1)
+
+
+# ── a cluster ────────────────────────────────────────────────────────────────────────────────
+
+_LOOPBACK = "--host 127.0.0.1 --dashboard-address 127.0.0.1:0"
+"""By default Dask listens on all addresses, and it runs the code of whoever connects."""
+
+
+def dask_cluster(scheduler: str, notify: Callable[[str], None] = warnings.warn) -> Workers:
+    """Connect to a Dask scheduler and return its workers.
+
+    Raises:
+        FailedPrecondition: Dask is not installed, the scheduler doesn't answer, or there are no
+            workers with the same simswarm.
+    """
+    with needed_by("--executor dask"):
+        import distributed
+    try:
+        # distributed has no type hints
+        make: Any = distributed.Client
+        client = make(scheduler, timeout=CONNECT_SECONDS, set_as_default=False)
+    except (OSError, ValueError, TypeError) as error:
+        hint = f"start one with `dask scheduler {_LOOPBACK}`, or with TLS (docs/how-to/hunting.md)"
+        why = str(error).splitlines()[0] if str(error) else type(error).__name__
+        raise FailedPrecondition(f"no Dask scheduler at {scheduler} ({why}): {hint}") from None
+    try:
+        count = _check_workers(client, scheduler)
+    except BaseException:
+        client.close()
+        raise
+    return _Cluster(DaskExecutor(client, notify), count)
+
+
+def _check_workers(client: Any, scheduler: str) -> int:
+    """Return the number of workers, and check that all have this simswarm."""
+    known = client.scheduler_info(n_workers=-1)["workers"]
+    if not known:
+        options = "" if scheduler.startswith("tls://") else f" {_LOOPBACK}"
+        hint = f"start some with `dask worker {scheduler} --nthreads 1{options}`"
+        raise FailedPrecondition(f"the Dask scheduler at {scheduler} has no workers: {hint}")
+    try:
+        found: dict[str, str] = client.run(identity)
+    except Exception as error:
+        why = f"{type(error).__name__}: {error}"
+        message = f"a Dask worker can't load simswarm {__version__} ({why}): install it there"
+        raise FailedPrecondition(message) from None
+    for address, theirs in found.items():
+        if theirs != identity():
+            message = f"the Dask worker {address} has {theirs}"
+            raise FailedPrecondition(f"{message}; here is {identity()}: update it")
+    return len(found)

@@ -1,0 +1,266 @@
+"""`/networks`: those of the swarm, and those of one node.
+
+Source: moby api/server/router/network and daemon/network.go, as recorded.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping
+from contextlib import suppress
+from ipaddress import IPv4Network
+
+from starlette.responses import Response
+
+from simswarm.docker.api.errors import ApiError, not_simulated
+from simswarm.docker.api.ipam import check_ipam
+from simswarm.docker.api.object_json import Json
+from simswarm.docker.client.dates import parse_timestamp
+from simswarm.docker.client.filters import NETWORKS, Test, select
+from simswarm.docker.client.new_networks import check_network
+from simswarm.docker.errors import Refusal
+from simswarm.docker.flags import BadValue
+from simswarm.serve.endpoints import network_views as views
+from simswarm.serve.endpoints.container_views import find_container
+from simswarm.serve.request import ApiRequest, Routes, json_response, matches_pattern
+from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.values import labels
+from simswarm.swarm.model.networks import (
+    CONFIG_FROM_LABEL,
+    OVERLAY,
+    AddressPlan,
+    Driver,
+    NetworkSpec,
+    Subnet,
+    parse_subnet,
+)
+from simswarm.swarm.wire.control import CreateNetwork, NetworkResult, Removed, RemoveNetwork
+
+_ON_WORKER = (
+    "Cannot create a multi-host network from a worker node. "
+    "Please create the network from a manager node."
+)
+_NO_MANAGER = (
+    'This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect '
+    "this node to swarm and try again."
+)
+_LOCAL_POOLS = (
+    *(f"172.{number}.0.0/16" for number in range(19, 32)),
+    *(f"192.168.{number}.0/20" for number in range(0, 256, 16)),
+)
+_PRUNE_FILTERS: Mapping[str, Test] = {
+    "until": lambda item, value: _instant(item["Created"]) <= _instant(value),
+    "label": NETWORKS["label"],
+    "label!": lambda item, value: not NETWORKS["label"](item, value),
+}
+
+
+async def _list(request: ApiRequest) -> object:
+    def is_built_in(item: Mapping[str, object]) -> bool:
+        return item["Name"] in views.PREDEFINED
+
+    def is_used(item: Mapping[str, object]) -> bool:
+        return is_built_in(item) or bool(views.members_of(request, dict(item)))
+
+    tests: Mapping[str, Test] = {
+        **NETWORKS,
+        "name": lambda item, value: (
+            NETWORKS["name"](item, value)
+            or (item["Scope"] == "local" and matches_pattern(item["Name"], value))
+        ),
+        "type": lambda item, value: NETWORKS["type"](item, value) != is_built_in(item),
+        "dangling": lambda item, value: NETWORKS["dangling"](item, value) != is_used(item),
+    }
+    return select(await views.visible_networks(request), request.filters(tests), tests)
+
+
+async def _inspect(request: ApiRequest) -> Json:
+    verbose = request.strict_flag("verbose")
+    network = await views.find_network(request, request.ref, request.query("scope"))
+    return views.inspect_network(request, network, verbose=verbose)
+
+
+def network_spec(body: Json) -> NetworkSpec:
+    """Convert a decoded `NetworkCreateRequest`."""
+    plan, source = None, body["ConfigFrom"]["Network"]
+    if (ipam := body.get("IPAM")) is not None:
+        subnets = tuple(
+            Subnet(item["Subnet"], item.get("IPRange", ""), item.get("Gateway", ""))
+            for item in ipam.get("Config", ())
+        )
+        driver = Driver(ipam.get("Driver", "default"), labels(ipam.get("Options", {})))
+        plan = AddressPlan(driver, subnets)
+    return NetworkSpec(
+        body["Name"],
+        Driver(body["Driver"], labels(body["Options"])),
+        labels({CONFIG_FROM_LABEL: source} if source else body["Labels"]),
+        plan,
+        attachable=body["Attachable"],
+        ingress=body["Ingress"],
+        internal=body["Internal"],
+        ipv6=body["EnableIPv6"],
+    )
+
+
+def _check_name(request: ApiRequest, body: Json, known: list[Json]) -> None:
+    name, is_old = body["Name"], request.api.newest < 44
+    taken = ApiError(409, f"network with name {name} already exists")
+    if name in views.PREDEFINED and is_old:
+        raise ApiError(403, f"{name} is a pre-defined network and cannot be created")
+    if name in ("bridge", "host") and request.node.manager is not None:
+        raise taken  # the swarm has networks of these names
+    if name in (*views.PREDEFINED, "default"):
+        raise ApiError(403, f"operation is not permitted on predefined {name} network ")
+    is_checked = "CheckDuplicate" in body or not is_old
+    if is_checked and is_old and not name:
+        raise taken  # dockerd looks an empty name up as a request for its default network
+    if not is_old and not name.strip():
+        raise ApiError(400, f"invalid name: {name}")
+    if any(other["Name"] == name and (is_checked or other["Scope"] == "swarm") for other in known):
+        raise taken
+
+
+async def _create(request: ApiRequest) -> Response:
+    body = request.body("NetworkCreateRequest")
+    driver, known = body["Driver"], await views.visible_networks(request)
+    _check_name(request, body, known)
+    if request.api.asked < 48:
+        body.pop("EnableIPv4", None)
+    if request.api.newest >= 42 and driver == OVERLAY and request.node.manager is None:
+        raise ApiError(403, _NO_MANAGER)
+    if request.api.newest >= 44:
+        check_ipam(body)
+    if not body.get("EnableIPv4", True):
+        if driver == OVERLAY or body["Scope"] == "swarm":
+            raise ApiError(400, "IPv4 cannot be disabled in a Swarm scoped network")
+        if not body["EnableIPv6"]:
+            raise ApiError(400, "IPv4 or IPv6 must be enabled")
+    if driver in ("host", "null"):
+        raise ApiError(403, f'only one instance of "{driver}" network is allowed')
+    if driver == OVERLAY and body["Scope"] == "local":
+        raise ApiError(403, "cannot downgrade network scope for overlay networks")
+    spec = network_spec(body)
+    check_network(spec)
+    if body["ConfigOnly"] or (driver != OVERLAY and body["Scope"] != "swarm"):
+        id = request.daemon.new_id()
+        views.add_local_network(request, id, _with_subnet(body, known))
+        created = views.summary_of(request.daemon.networks[id])
+        request.daemon.report_network("create", created, request.wall)
+    elif request.node.manager is not None:
+        id = (await request.ask(CreateNetwork(spec), NetworkResult)).network.id
+    elif request.node.agent is not None:
+        raise ApiError(403, _ON_WORKER)
+    else:
+        raise ApiError(500, request.node.lifecycle.refusal)
+    return json_response({"Id": id, "Warning": ""}, 201)
+
+
+def _with_subnet(body: Json, known: list[Json]) -> Json:
+    """Choose a subnet for a local network that has none; refuse one that is taken."""
+    if body["ConfigOnly"] or not body.get("EnableIPv4", True):
+        return body
+    if "Config" in body.get("IPAM", {}):
+        local = [item for item in known if item["Scope"] == "local" and not item["ConfigOnly"]]
+        if any(own.overlaps(other) for own in _subnets([body]) for other in _subnets(local)):
+            raise ApiError(403, "Pool overlaps with other one on this address space")
+        return body
+    taken = _subnets(known)
+    for subnet in _LOCAL_POOLS:
+        if not any(map(IPv4Network(subnet).overlaps, taken)):
+            config = {"Subnet": subnet, "Gateway": subnet.rpartition(".")[0] + ".1"}
+            return body | {"IPAM": body.get("IPAM", {}) | {"Config": [config]}}
+    pool = "an available, non-overlapping IPv4 address pool among the defaults"
+    raise ApiError(404, f"could not find {pool} to assign to the network")
+
+
+def _subnets(networks: list[Json]) -> list[IPv4Network]:
+    texts = (item["Subnet"] for network in networks for item in network["IPAM"]["Config"] or ())
+    return [subnet for subnet in map(parse_subnet, texts) if isinstance(subnet, IPv4Network)]
+
+
+async def _delete(request: ApiRequest, network: Json) -> None:
+    name, id = network["Name"], network["Id"]
+    if name in views.PREDEFINED:
+        raise ApiError(403, f"{name} is a pre-defined network and cannot be removed")
+    containers = request.daemon.containers.values()
+    if any(name in item.endpoints and item.state.running for item in containers) or (
+        name == views.GATEWAY_BRIDGE and views.is_gateway_in_use(request)
+    ):
+        reason = f"network {name} id {id} has active endpoints"
+        if request.api.newest >= 49:
+            members = views.inspect_network(request, network, verbose=False)["Containers"] or {}
+            listed = (
+                f'name:"{one["Name"]}" id:"{one["EndpointID"][:12]}"' for one in members.values()
+            )
+            reason = f"network {name} has active endpoints ({', '.join(listed)})"
+        raise ApiError(403, f"error while removing network: {reason}")
+    if network["Scope"] == "swarm":
+        await request.ask(RemoveNetwork(id), Removed)
+    elif request.daemon.networks.pop(id, None) is not None:
+        request.daemon.report_network("destroy", views.summary_of(network), request.wall)
+
+
+async def _remove(request: ApiRequest) -> Response:
+    await _delete(request, await views.find_network(request, request.ref))
+    return Response(status_code=204)
+
+
+def _instant(text: str) -> Instant:
+    try:
+        return parse_timestamp(text, time.time_ns())
+    except BadValue as error:
+        raise ApiError(500, str(error)) from None
+
+
+async def _prune(request: ApiRequest) -> Json:
+    filters, deleted = request.filters(_PRUNE_FILTERS), []
+    for network in select(await views.visible_networks(request), filters, _PRUNE_FILTERS):
+        if not (network["Ingress"] or network["ConfigOnly"]):
+            with suppress(ApiError, Refusal):  # it is in use
+                await _delete(request, dict(network))
+                deleted.append(network["Name"])
+    return {"NetworksDeleted": deleted or None}
+
+
+async def _connect(request: ApiRequest) -> None:
+    body = request.body("NetworkConnect")
+    container = find_container(request, body["Container"])
+    network = await views.find_network(request, request.ref, to_attach=True)
+    if network["Name"] in views.endpoints_of(request, container):
+        endpoint = f"endpoint with name {container.state.config.name}"
+        raise ApiError(403, f"{endpoint} already exists in network {network['Name']}")
+    check_attachable(network)
+    views.connect(request, container, network, body["EndpointConfig"])
+    if container.state.running:
+        request.daemon.connect(container, views.summary_of(network), request.wall)
+
+
+def check_attachable(network: Json) -> None:
+    """Refuse a network that only tasks may use."""
+    if network["Scope"] == "swarm" and not network["Attachable"]:
+        name = network["Name"]
+        reason = f"rpc error: code = PermissionDenied desc = network {name} not manually attachable"
+        raise ApiError(500, f"Could not attach to network {name}: {reason}")
+
+
+async def _disconnect(request: ApiRequest) -> None:
+    container = find_container(request, request.body("NetworkConnect")["Container"])
+    name = (await views.find_network(request, request.ref))["Name"]
+    if name not in views.endpoints_of(request, container):
+        raise ApiError(500, f"container {container.state.id} is not connected to network {name}")
+    if container.endpoints.pop(name, None) is None:
+        raise not_simulated("disconnecting a task from a network of its service")
+    left = [network for network in container.connected if network.name == name]
+    request.daemon.disconnect(container, left, request.wall)
+
+
+ROUTES: Routes = {
+    "GET /networks": _list,
+    "GET /networks/": _list,
+    "POST /networks/create": _create,
+    "POST /networks/prune": _prune,
+    "GET /networks/{ref:path}": _inspect,
+    "POST /networks/{ref}/connect": _connect,
+    "POST /networks/{ref}/disconnect": _disconnect,
+    "DELETE /networks/{ref:path}": _remove,
+}

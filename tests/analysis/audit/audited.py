@@ -1,0 +1,33 @@
+"""Audits of small stacks in the test's own process."""
+
+from __future__ import annotations
+
+from concurrent.futures import Executor, Future
+from pathlib import Path
+
+from simswarm.analysis.audit.auditor import Auditor
+from simswarm.analysis.audit.report import Report
+from simswarm.analysis.audit.subject import Subject, read_subject
+from simswarm.scenario.loading.write import as_file
+
+CAREFUL = {"order": "start-first", "failure_action": "rollback", "monitor": "30s"}
+HEALTH = {"test": "true", "interval": "2s", "start_period": "60s"}
+
+
+class InProcess(Executor):
+    def submit(self, function, /, *arguments):
+        job = Future()
+        job.set_result(function(*arguments))
+        return job
+
+
+def subject_of(folder: Path, services: dict, version="3.9", **scenario) -> Subject:
+    """Write `stack.yml`, and `on.yaml` if there are keys for it; a volume `data` is declared."""
+    stack = {"version": version, "services": services, "volumes": {"data": {}}}
+    (folder / "stack.yml").write_text(as_file(stack))
+    (folder / "on.yaml").write_text(as_file({"simswarm": 1, **scenario}))
+    return read_subject([folder / "stack.yml"], folder / "on.yaml" if scenario else None, {})
+
+
+def audited(folder: Path, services: dict, version="3.9", **scenario) -> Report:
+    return Auditor(InProcess()).audit(subject_of(folder, services, version, **scenario))

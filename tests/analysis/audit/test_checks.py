@@ -1,0 +1,177 @@
+"""Each check finds its weakness and no other; its scenario fails; and no fix is harmful."""
+
+from __future__ import annotations
+
+import pytest
+
+import simswarm
+from tests.analysis.audit.audited import CAREFUL, HEALTH, audited
+
+pytestmark = pytest.mark.slow
+SMALL = {"managers": 3, "workers": 0}
+
+
+def worker(health=None, **deploy):
+    """Return a service that gets no requests, and whose broken release is rolled back."""
+    keys = {"update_config": {"failure_action": "rollback", "monitor": "30s"}, "replicas": 2}
+    keys = {key: value for key, value in (keys | deploy).items() if value is not None}
+    return {"image": "app:1", "deploy": keys} | ({"healthcheck": health} if health else {})
+
+
+def members(*hosts):
+    def member(host):
+        return worker(replicas=1, placement={"constraints": [f"node.hostname == {host}"]})
+
+    return {f"zk{n}": member(host) | {"image": "zookeeper:3"} for n, host in enumerate(hosts, 1)}
+
+
+def found(report):
+    assert all(simswarm.run(one.scenario).verdict == "fail" for one in report.findings)
+    return {(one.severity, one.check, one.service) for one in report.findings}
+
+
+def test_a_sound_stack_has_no_finding(tmp_path):
+    web = worker(HEALTH, update_config=CAREFUL) | {"ports": ["80:80"]}
+    report = audited(tmp_path, {"web": web})
+    assert (report.entries, report.unchecked, report.changes.override) == ((), (), {})
+
+
+@pytest.mark.parametrize(
+    ("service", "scenario", "expected"),
+    [
+        (worker(), {"cluster": {"managers": 2, "workers": 1}}, ("outage", "managers", None)),
+        (
+            worker(replicas=3, resources={"reservations": {"memory": "3g"}}),
+            {"cluster": SMALL | {"node": {"memory": "4g"}}},
+            ("outage", "no-room", "app"),
+        ),
+        (
+            worker(placement={"constraints": ["node.labels.ssd == true"]}),
+            {"cluster": SMALL},
+            ("outage", "never-starts", "app"),
+        ),
+        (
+            worker() | {"sysctls": {"vm.max_map_count": 262144}},
+            {"cluster": SMALL},
+            ("outage", "never-starts", "app"),
+        ),
+        (
+            worker({"test": "true", "interval": "5s"}),
+            {"cluster": SMALL, "images": {"app:1": {"listen": "45s"}}},
+            ("outage", "slow-start", "app"),
+        ),
+        (
+            worker(restart_policy={"condition": "on-failure"}),
+            {"cluster": SMALL},
+            ("outage", "never-restarted", "app"),
+        ),
+        (
+            worker(restart_policy={"max_attempts": 11}),
+            {"cluster": SMALL},
+            ("outage", "never-restarted", "app"),
+        ),
+        (worker(update_config=None), {"cluster": SMALL}, ("outage", "broken-release", "app")),
+        (
+            worker(
+                HEALTH, replicas=3, placement={"max_replicas_per_node": 1}, update_config=CAREFUL
+            ),
+            {"cluster": SMALL},
+            ("outage", "update-stuck", "app"),
+        ),
+        (
+            worker(),
+            {"cluster": {"managers": 3, "workers": 3, "zones": ["a", "b", "c"]}},
+            ("blip", "single-zone", "app"),
+        ),
+    ],
+    ids=lambda value: value[1] if isinstance(value, tuple) else "",
+)
+def test_a_weakness_is_found_on_the_users_cluster(tmp_path, service, scenario, expected):
+    report = audited(tmp_path, {"app": service}, audit={"one_shot": []}, **scenario)
+    also = {("outage", "no-room", "app")} if expected[1] == "update-stuck" else set()
+    assert found(report) == {expected} | also
+    (entry,) = (one for one in report.entries if one.finding.check == expected[1])
+    has_fix = expected[1] in ("slow-start", "never-restarted", "broken-release", "single-zone")
+    assert entry.fix.holds if has_fix else entry.advice
+
+
+def test_made_up_nodes_never_lack_room(tmp_path):
+    service = worker(replicas=4, resources={"reservations": {"memory": "30g"}})
+    assert audited(tmp_path, {"app": service}).entries == ()
+
+
+def test_a_single_task_is_tried_on_the_leader_wherever_seed_1_puts_it(tmp_path):
+    services = {name: worker(replicas=1) for name in "ab"}
+    report = audited(tmp_path, services, cluster=SMALL)
+    assert found(report) == {("blip", "single-replica", name) for name in "ab"}
+    # an election takes 10 s, and the new leader waits for the dead node for 30 s
+    assert all(one.seconds > 40 for one in report.findings)
+
+
+def test_members_of_a_quorum_may_fail_alone_but_not_together(tmp_path):
+    def checks(*hosts):
+        state = {"zk1": {"state": {"quorum": ["zk1", "zk2", "zk3"]}}}
+        scenario = {"stack": "stack.yml", "cluster": SMALL, "applications": state}
+        return {check for _, check, _ in found(audited(tmp_path, members(*hosts), **scenario))}
+
+    assert checks("m1", "m2", "m3") == {"data-left-behind"}  # they have no volumes
+    assert checks("m1", "m1", "m3") == {"data-left-behind", "quorum", "patching"}
+
+
+def test_services_that_share_a_volume_are_pinned_together_and_get_no_second_task(tmp_path):
+    service = {"image": "app:1", "volumes": ["data:/x"]}
+    reader = worker() | {"volumes": ["data:/x:ro"]}
+    services = {"a": service | {"ports": ["80:80"]}, "b": service, "c": reader}
+    report = audited(tmp_path, services, cluster=SMALL)
+    (pin,) = report.changes.pins
+    pinned = {"deploy": {"placement": {"constraints": [f"node.labels.{pin.label} == true"]}}}
+    assert report.changes.complete == dict.fromkeys("abc", pinned)
+    assert "as long as that node is" in report.entries[0].fix.price[0]
+
+
+def test_a_database_is_not_pinned_with_start_first(tmp_path):
+    db = worker(replicas=1, update_config=CAREFUL) | {"image": "mysql:8"}
+    report = audited(tmp_path, {"db": db | {"volumes": ["data:/var/lib/mysql"]}}, cluster=SMALL)
+    assert ("data", "two-writers", "db") in found(report)
+    assert report.changes.override["db"]["deploy"]["update_config"] == {"order": "stop-first"}
+
+
+def test_the_members_of_a_quorum_get_a_release_together(tmp_path):
+    services = {name: one | {"deploy": {}} for name, one in members("m1", "m2", "m3").items()}
+    assert ("outage", "broken-release", "zk2") in found(audited(tmp_path, services, cluster=SMALL))
+
+
+def test_replicas_whose_data_cannot_be_pinned_are_not_restarted_by_a_fix(tmp_path):
+    service = worker(restart_policy={"condition": "on-failure"}) | {"volumes": ["data:/x"]}
+    report = audited(tmp_path, {"app": service}, cluster=SMALL)
+    assert {one.check for one in report.findings} == {"data-left-behind", "never-restarted"}
+    assert report.changes.complete == {}
+
+
+def test_a_fix_that_leaves_no_room_is_dropped(tmp_path):
+    service = worker(HEALTH, replicas=1, resources={"reservations": {"memory": "3g"}})
+    small = {"memory": "1g"}
+    cluster = SMALL | {"node": {"memory": "4g"}, "nodes": {"m1": small}}
+    report = audited(
+        tmp_path, {"web": service | {"image": "nginx:1", "ports": ["80:80"]}}, cluster=cluster
+    )
+    (entry,) = (one for one in report.entries if one.finding.check == "single-replica")
+    assert entry.fix is None
+    assert entry.advice.startswith("none: with replicas: 2")
+
+
+def test_what_an_old_version_does_not_allow_is_left_to_the_user(tmp_path):
+    web = worker(update_config=None) | {"ports": ["80:80"]}
+    changes = audited(tmp_path, {"web": web}, version="3.2", cluster=SMALL).changes
+    rollback = {"failure_action": "rollback", "monitor": "30s"}
+    assert changes.override == {"web": {"deploy": {"update_config": rollback}}}
+    assert changes.version == "3.4"
+    assert set(changes.by_hand["web"]) == {"healthcheck", "deploy"}
+
+
+def test_what_no_experiment_could_show_is_not_passed(tmp_path):
+    app = worker(HEALTH, replicas=3, restart_policy={"max_attempts": 99}, update_config=CAREFUL)
+    app["deploy"]["placement"] = {"max_replicas_per_node": 1, "constraints": ["node.role==worker"]}
+    attempts, release = audited(tmp_path, {"app": app}).unchecked[-2:]
+    assert attempts.startswith("app after 99 restarts")
+    assert release.startswith("a good release of app: no suitable node")

@@ -1,0 +1,138 @@
+"""An audit reports as not checked whatever it skips, can't provoke or can't finish."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from simswarm.analysis import work_limit
+from simswarm.analysis.audit import observation
+from simswarm.analysis.audit.evidence import NodesFail
+from simswarm.analysis.audit.experiments import Baseline, Crash, Exits, Release, Setup
+from simswarm.analysis.audit.findings import findings
+from simswarm.analysis.audit.observation import observe
+from simswarm.analysis.audit.page import audit_page
+from simswarm.analysis.audit.profiles import profiles
+from simswarm.analysis.audit.showing import outcomes, text
+from simswarm.analysis.plan.stack_plan import plan_change
+from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.base.time import MINUTE
+from tests.analysis.audit.audited import InProcess, audited, subject_of
+
+BROKEN = Release("web", "broken")
+
+
+def set_up(directory, **keys):
+    services = {"web": {"image": "nginx:1", **keys}}
+    subject = subject_of(directory, services, cluster={"managers": 1, "workers": 1})
+    setup = Setup(subject, profiles(subject))
+    return replace(setup, baseline=observe(setup.job(Baseline())))
+
+
+@pytest.mark.parametrize(
+    ("keys", "reason"),
+    [
+        ({"deploy": {"restart_policy": {"condition": "none"}}}, "seems to run once"),
+        ({"healthcheck": {"test": "true", "interval": "9999h"}}, "waits 9999h"),
+        ({"deploy": {"replicas": 100_000}}, "has 100,000 replicas"),
+    ],
+)
+def test_every_format_names_a_skipped_service(tmp_path, keys, reason):
+    report = audited(tmp_path, {"app": {"image": "app:1", **keys}})
+    (outcome,) = outcomes(report, "outage")
+    assert outcome.status == "undecided"
+    page = audit_page(report, Path(), InProcess()).html
+    lines = "\n".join(text(report, Path()))
+    for output in (outcome.message, report.to_json()["unchecked"][0], lines, page):
+        assert f"app, since it {reason}" in output
+
+
+@pytest.mark.parametrize("image", ["library/nginx:1", "docker.io/nginx@sha256:" + "a" * 64])
+def test_a_release_is_broken_however_the_image_is_spelt(tmp_path, image):
+    setup = set_up(tmp_path, image=image)
+    (finding,) = findings(setup, {BROKEN: observe(setup.job(BROKEN))})
+    assert (finding.check, finding.severity) == ("broken-release", "outage")
+
+
+@pytest.mark.parametrize(
+    ("experiment", "instead", "doubt"),
+    [
+        (BROKEN, Baseline(), "no task of the new image started"),
+        (Release("web", "slow", MINUTE), Release("web", "slow"), "behaved like a good one"),
+        (Crash(("w1",)), Baseline(), "w1 kept running"),
+    ],
+)
+def test_an_experiment_without_its_fault_has_no_result(tmp_path, experiment, instead, doubt):
+    setup = set_up(tmp_path)
+    seen = observe(replace(setup.job(experiment), scenario=setup.job(instead).scenario))
+    assert doubt in seen.doubt
+    assert not seen.is_conclusive
+
+
+def test_an_exit_must_find_its_container(tmp_path):
+    job = set_up(tmp_path).job(Exits("web"))
+    seen = observe(replace(job, scenario=job.scenario.replace("web.1", "web.2")))
+    assert (seen.is_conclusive, "web.2" in seen.doubt) == (False, True)
+
+
+def test_a_crash_must_hit_the_services_that_it_is_meant_for(tmp_path):
+    job = set_up(tmp_path, deploy={"replicas": 2}).job(Crash(("w1",)))
+    seen = observe(replace(job, fault=NodesFail(("w1",), gathered=("web",))))
+    assert seen.doubt == "web could not be moved there first"
+
+
+@pytest.mark.parametrize(
+    ("keys", "experiment"),
+    [
+        ({"stop_grace_period": "9999h"}, BROKEN),
+        ({"deploy": {"update_config": {"monitor": "9999h"}}}, Release("web", "good")),
+        ({"deploy": {"restart_policy": {"delay": "9999h"}}}, Exits("web", 1, times=2)),
+        ({"stop_grace_period": "9999h", "sysctls": {"vm.swappiness": 1}}, Baseline()),
+    ],
+)
+def test_no_wait_outlasts_the_time_limit(tmp_path, monkeypatch, keys, experiment):
+    monkeypatch.setattr(observation, "LONGEST", MINUTE)
+    setup = set_up(tmp_path, **keys)
+    seen = observe(setup.job(experiment))
+    assert "limit of 1m" in seen.doubt
+    assert findings(setup, {experiment: seen}) == []
+
+
+def test_audit_and_plan_stop_at_the_step_limit(tmp_path, monkeypatch):
+    monkeypatch.setattr(work_limit, "STEPS_ON_SMALL_CLUSTER", 10)
+    monkeypatch.setattr(work_limit, "_STEPS_PER_SERVICE", 0)
+    (reason,) = audited(tmp_path, {"web": {"image": "nginx:1"}}).unchecked
+    assert "limit of 10 steps" in reason
+    with pytest.raises(ScenarioError, match="limit of 10 steps"):
+        plan_change(tmp_path / "stack.yml", tmp_path / "stack.yml")
+
+
+def test_plan_refuses_more_replicas_than_it_can_simulate(tmp_path):
+    subject_of(tmp_path, {"web": {"image": "nginx:1", "deploy": {"replicas": 100_000}}})
+    with pytest.raises(ScenarioError, match=r"stack\.yml: web has 100,000 replicas"):
+        plan_change(tmp_path / "stack.yml", tmp_path / "stack.yml")
+
+
+@pytest.mark.slow
+def test_an_oversized_service_with_data_is_audited_with_smaller_numbers(tmp_path):
+    app = {"image": "app:1", "volumes": ["data:/x"], "deploy": {"replicas": 1000}}
+    app["healthcheck"] = {"test": "true", "interval": "9999h"}
+    report = audited(tmp_path, {"app": app}, cluster={"managers": 1, "workers": 1})
+    assert report.findings[0].key == ("data-left-behind", "app")
+    assert report.unchecked[0].startswith("app as written, since it has 1,000 replicas")
+    assert report.changes.override == {}
+
+
+@pytest.mark.slow
+def test_a_service_that_stops_the_patch_hides_no_outage_of_another(tmp_path):
+    pinned = {"placement": {"constraints": ["node.hostname==w1"]}}
+    fragile = {"replicas": 2, "restart_policy": {"condition": "none"}}
+    services = {
+        "web": {"image": "nginx:1", "ports": ["80:80"], "deploy": pinned},
+        "api": {"image": "api:1", "ports": ["81:81"], "deploy": fragile},
+    }
+    report = audited(tmp_path, services, cluster={"managers": 1, "workers": 1})
+    assert ("patching", "web") in [entry.finding.key for entry in report.entries]
+    assert "with api restarted" in report.unchecked[0]

@@ -1,0 +1,115 @@
+"""Times are measured beyond the usual end of a run, or are reported as true lower bounds."""
+
+from __future__ import annotations
+
+import pytest
+
+from simswarm.analysis.sweep.job import Cell, measure, run_job
+from simswarm.analysis.sweep.sensitivity import judge_run
+from simswarm.analysis.sweep.sweep import plan, sample
+from simswarm.live.validate.prediction import predictions
+from simswarm.live.validate.runs import simulate_here
+from simswarm.live.validate.showing import simulated_text
+from simswarm.runner.runner import ScenarioRunner
+from simswarm.scenario.loading.load import load_scenario
+from simswarm.swarm.base.time import SECOND
+
+SLOW_PULL = """
+simswarm: 1
+name: slow
+cluster: {managers: 1, workers: 0}
+stack: {services: {web: {image: web}}}
+images: {web: {pull: 90s, start: 1s}}
+expect: [{converged: {within: 10s}}]
+"""
+DOWNTIME = {"availability": {"service": "web", "max_downtime": "5s"}}
+LATE = pytest.approx(91, abs=1)
+
+
+def sweep_row(**settings):
+    (job,) = plan(load_scenario(SLOW_PULL, settings), [1]).jobs(1)
+    return run_job(job)[0]
+
+
+@pytest.mark.parametrize(
+    "expectation",
+    [
+        {"converged": {"within": "10s"}},
+        {"converged": {}},
+        {"running": {"service": "web", "at_least": 1, "within": "10s"}},
+        {"eventually": "services.web.running == 1", "within": "10s"},
+    ],
+)
+def test_a_sweep_runs_until_the_time_is_known(expectation):
+    row = sweep_row(expect=[expectation])
+    assert row[next(iter(expectation))] == LATE
+    assert row["extended_until"] < 100
+
+
+def test_an_explicit_end_is_kept_and_the_bound_excludes_the_stability_window():
+    row = sweep_row(until="94s")
+    assert (row["simulated_seconds"], row["converged"], row["converged.waited"]) == (94, None, 89)
+
+
+def test_a_sweep_runs_until_a_downtime_ends():
+    listening = 93  # 2 s after the start
+    assert sweep_row(expect=[DOWNTIME])["availability"] == pytest.approx(listening, abs=1)
+
+
+def test_a_downtime_that_outlasts_the_run_is_a_lower_bound():
+    text = SLOW_PULL.replace("{converged: {within: 10s}}", str(DOWNTIME)) + "until: 30s"
+    run = ScenarioRunner(load_scenario(text)).run()
+    assert run.expectations[0].message.endswith("still down at the end")
+    assert measure(run.result, "availability") == (None, 30)
+    assert judge_run(text, Cell(()), 1) == {"web available": (False, 30, True)}
+    (prediction,) = predictions(load_scenario(text), simulate_here(text, [1]), [], {})
+    assert simulated_text(prediction) == "fail > 30 s"
+
+
+def test_a_downtime_in_a_fixed_window_is_exact():
+    row = sweep_row(expect=[{"availability": {**DOWNTIME["availability"], "during": "0s..20s"}}])
+    assert (row["availability"], row.get("extended_until")) == (20, None)
+
+
+@pytest.mark.parametrize(
+    ("until", "column"), [("60s", "availability.waited"), (None, "availability")]
+)
+def test_the_downtime_of_a_flow_is_censored_while_its_requests_fail(until, column):
+    row = sweep_row(
+        stack={"services": {"web": {"image": "web", "ports": ["80:80"]}}},
+        traffic=[{"name": "users", "to": "web", "rate": "2/s"}],
+        expect=[{"availability": {"flow": "users", "max_downtime": "5s"}}],
+        until=until,
+    )
+    assert row[column] == pytest.approx(60 if until else 93, abs=2)
+
+
+def test_the_extension_is_limited():
+    run = ScenarioRunner(load_scenario(SLOW_PULL)).run_until_measured(["converged"], 80 * SECOND)
+    assert measure(run.result, "converged") == (None, 75)
+
+
+def test_a_swarm_that_keeps_its_leader_waits_for_no_election():
+    row = sweep_row(expect=[{"leader_elected": {}}])
+    assert (row["leader_elected"], row.get("extended_until")) == (0, None)
+
+
+@pytest.mark.parametrize(
+    "event", [{"when": "raft.term > 9", "crash": "m1"}, {"at": "1s", "docker": "service rm nosuch"}]
+)
+def test_a_time_after_an_event_that_did_not_happen_has_no_bound(event):
+    row = sweep_row(events=[{"id": "x", **event}], expect=[{"converged": {"after": "x"}}])
+    assert sample([row], "converged").words.endswith("p99 -  nothing to measure in 1 run")
+
+
+def test_sensitivity_measures_a_late_time_and_keeps_the_verdict():
+    text = SLOW_PULL.replace("within: 10s", "")
+    assert judge_run(text, Cell(()), 1) == {"converged": (False, LATE, False)}
+    assert judge_run(text, Cell((("until", "30s"),)), 1) == {"converged": (False, 25, True)}
+
+
+@pytest.mark.parametrize(("until", "shown"), [("", "fail 91."), ("until: 30s", "fail > 25 s")])
+def test_validate_shows_a_late_time_or_its_bound(until, shown):
+    text = SLOW_PULL + until
+    (prediction,) = predictions(load_scenario(text), simulate_here(text, [1]), [], {})
+    assert simulated_text(prediction).startswith(shown)

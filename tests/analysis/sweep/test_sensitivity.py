@@ -1,0 +1,147 @@
+"""Inputs that change a verdict, and the values at which they do."""
+
+import json
+import re
+import shlex
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from simswarm.analysis.sweep.inputs import Skipped, inputs
+from simswarm.analysis.sweep.job import cell_scenario
+from simswarm.analysis.sweep.sensitivity import (
+    Effect,
+    Sensitivity,
+    format_time,
+    judge_run,
+    survey_run,
+)
+from simswarm.cli.app import run
+from simswarm.runner import executor
+from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.loading.write import lock
+from simswarm.swarm.base.errors import ScenarioError
+
+FILE = """
+simswarm: 1
+name: rollout
+cluster: {managers: 1, workers: 1, network: perfect}
+images: {"web:1": {pull: 1s, start: 500ms}}
+stack: {services: {web: {image: "web:1", deploy: {replicas: 2}}}}
+until: 12s
+expect:
+  - {name: up in time, converged: {within: 3s}}
+"""
+
+
+def effects(text: str) -> dict[str, Effect]:
+    with ThreadPoolExecutor(1) as pool:
+        found = Sensitivity(load_scenario(text, runnable=True), [1], pool).effects()
+    return {effect.input.path: effect for effect in found}
+
+
+@pytest.mark.slow
+def test_inputs_are_ranked_and_the_values_found_that_change_verdicts() -> None:
+    found = effects(FILE)
+    assert set(list(found)[:2]) == {'images["web:1"].pull', 'images["web:1"].start'}
+    [flip] = found['images["web:1"].start'].flips
+    assert (flip.expectation, flip.holds_now, flip.below) == ("up in time", True, True)
+    # 3 s less a pull of 1 s and what the managers take
+    assert 1.4e9 < flip.value < 2e9
+    assert found["cluster.dispatcher_heartbeat"].flips == ()
+    assert found["cluster.network.latency"].input.guessed
+
+
+@pytest.mark.slow
+def test_verdict_that_fails_now_says_when_it_would_hold() -> None:
+    found = effects(FILE.replace("pull: 1s", "pull: 4s"))
+    [flip] = found['images["web:1"].pull'].flips
+    assert (flip.holds_now, flip.below) == (False, True)
+    assert 1.9e9 < flip.value < 2.5e9
+
+
+@pytest.mark.slow
+def test_failed_seeds_are_named_with_commands_that_repeat_them(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    pool = executor.Workers(ThreadPoolExecutor(1), 1)
+    monkeypatch.setattr(executor, "open_workers", lambda *_, **__: pool)
+    (tmp_path / "rollout.yaml").write_text(FILE)
+    assert run(["sensitivity", "rollout.yaml", "--seeds", "2..2", "--format", "json"]) == 0
+    printed = capsys.readouterr()
+    failure = json.loads(printed.out)["failures"][0]
+    assert (failure["cell"], failure["seeds"]) == ('images["web:1"].pull="3s"', [2])
+    assert f"NOT PASSED  seed 2\n  again  {failure['again']}" in printed.err
+    assert run(shlex.split(failure["again"])[1:]) == 1
+
+
+UPDATE = """
+simswarm: 1
+begin: converged
+until: 12s
+cluster: {managers: 1, workers: 0, network: perfect}
+stack:
+  services:
+    web: {image: "web:1", ports: ["80:80"], environment: {DB_HOST: db}}
+    db: {image: "db:1", deploy: {resources: {reservations: {memory: 5g}}}}
+    idle: {image: "idle:1"}
+traffic: [{to: web, rate: 2/s}]
+events: [{at: 1s, update: {service: web, image: "web:2"}}]
+expect: [{name: served, availability: {service: web, failed_requests: 12, during: 0s..11s}}]
+"""
+
+
+def test_every_guess_of_a_run_is_varied_or_skipped_with_a_reason() -> None:
+    scenario = load_scenario(UPDATE)
+    run = survey_run(lock(scenario), 1)
+    found = {one.path: one for one in inputs(scenario, run.usage, run.guesses)}
+    assert {guess.key for guess in run.guesses} - set(found) == {"cluster.network"}
+    tried = {path: one.others for path, one in found.items() if not isinstance(one, Skipped)}
+    assert tried['images["web:2"].listen'] == (0, 0.5e9, 5e9, 10e9)
+    assert tried['images["web:1"].sigterm'] == ("finish", "ignore")
+    assert tried["traffic.0.balancer"] == ("dns", "perfect")
+    assert tried["applications.web.calls"] == ("[]",)
+    assert tried["applications.db.capacity"] == ("10", "1")
+    assert tried["cluster.node.memory"] == ("4096m", "16384m")
+    assert [path for path in tried if "idle" in path] == []
+    assert found['images["web:2"].sigterm'].reason == "no container of the image was stopped"
+    assert found['images["db:1"].pull'].reason == "the image started only before time 0"
+    assert found["applications.idle.takes"].reason == "no request reached the service"
+    for path, values in tried.items():
+        cell_scenario(lock(scenario), found[path].cell(values[0]))  # raises if it isn't accepted
+
+
+def test_the_assumed_duration_of_a_job_is_varied_and_an_assumed_label_is_not() -> None:
+    deploy = "{mode: replicated-job, placement: {constraints: [node.labels.memory == big]}}"
+    stack = f"stack: {{services: {{once: {{image: 'once:1', deploy: {deploy}}}}}}}"
+    expect = "expect: [{name: done, eventually: services.once.completed == 1, within: 12s}]"
+    scenario = load_scenario(f"simswarm: 1\nuntil: 13s\n{stack}\n{expect}")
+    run = survey_run(lock(scenario), 1)
+    found = {one.path: one for one in inputs(scenario, run.usage, run.guesses)}
+    job = found['images["once:1"].job']
+    assert job.guessed
+    assert run.verdicts["done"][0]
+    assert not judge_run(lock(scenario), job.cell(job.others[-1]), 1)["done"][0]
+    reasons = {one.reason for path, one in found.items() if ".labels" in path}
+    assert reasons == {"the stack can't run without it"}
+
+
+@pytest.mark.slow
+def test_guesses_that_decide_a_verdict_are_named(tmp_path, monkeypatch, capsys) -> None:
+    monkeypatch.chdir(tmp_path)
+    pool = executor.Workers(ThreadPoolExecutor(1), 1)
+    monkeypatch.setattr(executor, "open_workers", lambda *_, **__: pool)
+    (tmp_path / "update.yaml").write_text(UPDATE)
+    assert run(["sensitivity", "update.yaml", "--seeds", "1..1"]) == 0
+    out = capsys.readouterr().out
+    assert re.search(r"web:2\"\].listen +2 s \(a guess\) +'served' holds while it is < ", out)
+    assert re.search(r"node.memory +8g \(a guess\) +'served' would not hold with 4096m\n", out)
+    assert "skipped, because no request reached the service: applications.idle.takes\n" in out
+
+
+def test_scenario_without_expectations_is_refused() -> None:
+    with pytest.raises(ScenarioError, match="no expectations"):
+        effects(FILE.partition("expect:")[0])
+
+
+def test_times_have_two_significant_digits() -> None:
+    assert [format_time(t) for t in (6_812_345_678, 250_000, 0)] == ["6.8 s", "250 us", "0 s"]

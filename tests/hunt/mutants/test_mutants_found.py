@@ -1,0 +1,53 @@
+"""One hunt finds a planted bug, and the same hunt has nothing to say against the right code.
+
+Each seed is one that is known to find its bug, of a mechanism of its own. A change of what is drawn
+moves them: `simswarm hunt --mutant ID` names another.
+"""
+
+from __future__ import annotations
+
+import pytest
+
+from simswarm.hunt.mutants import MUTANTS, planted
+from simswarm.hunt.raft.draw import plan_of
+from simswarm.hunt.raft.run import play
+
+SEEDS = {
+    "D01": 7,  # durability
+    "E01": 1,  # elections
+    "L13": 5,  # reads
+    "M10": 7,  # an id used twice
+    "M18": 37,  # joint membership
+    "M20": 2,  # learners
+    "N05": 54,  # compaction
+    "N10": 1_286,  # a snapshot half written
+    "R12": 1,  # heartbeats
+}
+
+
+@pytest.mark.parametrize(("id", "seed"), SEEDS.items())
+def test_a_hunt_finds_the_bug_and_nothing_else(id, seed):
+    plan = plan_of(seed, "swarm")
+    with planted(id):
+        found = play(plan)
+    assert found.violated
+    assert found.invariant in MUTANTS[id].caught_by
+    assert not play(plan).violated
+
+
+BEGINNINGS = {
+    "E02": (1, "one vote per term"),
+    "L01": (46, "commits need a current-term entry"),
+    "L17": (8, "a lease is exclusive"),
+    "N01": (172, "snapshots retain later entries"),
+    "N05": (361, "entries come from leaders"),
+    "R21": (8, "only elected leaders are followed"),
+}
+
+
+@pytest.mark.parametrize(
+    ("id", "seed", "invariant"), [(id, *row) for id, row in BEGINNINGS.items()]
+)
+def test_a_bug_is_seen_where_it_begins_not_where_it_ends(id, seed, invariant):
+    with planted(id):
+        assert play(plan_of(seed, "swarm")).invariant == invariant

@@ -1,0 +1,43 @@
+"""Each planted bug breaks the rule it is named for, and only while it is planted."""
+
+from __future__ import annotations
+
+import pytest
+
+from simswarm.hunt.mutants import MUTANTS, planted
+from simswarm.hunt.mutants.patch import RARE
+from tests.hunt.mutants import (  # noqa: F401 - they fill the table
+    rules_of_clients,
+    rules_of_disks,
+    rules_of_elections,
+    rules_of_groups,
+    rules_of_logs,
+)
+from tests.hunt.mutants.rules import RULES, is_broken_by
+
+ALWAYS_WRONG = [id for id in MUTANTS if not id.endswith(RARE)]
+
+
+@pytest.mark.parametrize("id", ALWAYS_WRONG)
+def test_a_planted_bug_breaks_its_rule_while_it_is_planted(id):
+    assert RULES[id](), "the right code keeps the rule"
+    assert is_broken_by(id)
+    assert RULES[id](), "afterwards it does again"
+
+
+def test_n13_sends_a_snapshot_with_an_index_that_is_one_too_high():
+    with planted("N13"):
+        group, sent = rules_of_groups.behind_a_snapshot(more=1)
+        assert sent[0].snapshot.index == group[1].raft.snapshot.index + 1
+
+
+def test_what_is_planted_is_gone_again_whatever_happens():
+    with pytest.raises(ZeroDivisionError):
+        fail_with_a_bug_planted()
+    assert RULES["E24"]()
+
+
+def fail_with_a_bug_planted():
+    with planted("E24"):
+        assert not RULES["E24"]()
+        raise ZeroDivisionError

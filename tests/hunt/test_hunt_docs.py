@@ -1,0 +1,35 @@
+"""The page about hunted members names every profile, kind of fault and invariant there is."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+
+from simswarm.hunt.raft.draw import PROFILES
+from simswarm.hunt.raft.fault_generators import KINDS
+from simswarm.hunt.raft.plan import Plan
+from simswarm.hunt.raft.run import play
+from simswarm.hunt.raft.states import FAULT_KINDS, PROBES
+
+PAGE = Path(__file__).parents[2] / "docs/reference/hunted-members.md"
+
+
+def named() -> set[str]:
+    return set(re.findall(r"`([^`]+)`", PAGE.read_text().replace("\n", " ")))
+
+
+def test_profiles_and_kinds_are_named():
+    assert set(PROFILES) | set(KINDS) <= named()
+
+
+def test_every_invariant_is_named():
+    invariants = set(play(Plan(fault_phase=0)).checked)
+    assert len(invariants) > 40
+    assert invariants <= named()
+
+
+@pytest.mark.parametrize("names", [PROBES, FAULT_KINDS])
+def test_names_of_what_must_happen_are_told_apart(names):
+    assert len(set(names)) == len(names)

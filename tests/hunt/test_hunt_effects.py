@@ -1,0 +1,67 @@
+"""A member is killed at every single effect of a short run, and nothing acknowledged is lost."""
+
+from __future__ import annotations
+
+import pytest
+
+from simswarm.hunt.mutants import planted
+from simswarm.hunt.raft.plan import BadDisk, CrashOnEvent, Plan
+from simswarm.hunt.raft.run import HELD, play
+
+PLAIN = {"clients": 2, "think": 20, "fault_phase": 700, "keys": 1, "network": "slow"}
+"""Its disks are slow: where a member is killed, writes are under way."""
+WITH_SNAPSHOTS = PLAIN | {"snapshot_every": 5, "snapshot_keep": 1, "segment_bytes": 200}
+SEALED = WITH_SNAPSHOTS | {"encrypted": True, "members": 1}
+
+
+def kill_at_every_effect(settings, node, lose, step=1):
+    """Until the run is over before the effect comes; returns how many there were."""
+    count = 1
+    while True:
+        crash_on_event = CrashOnEvent(0, node, "effect", lose, 60, count)
+        outcome = play(Plan(**settings, faults=(crash_on_event,)))
+        assert outcome.verdict == HELD, (count, outcome.invariant, outcome.message)
+        if not outcome.counters.get("effect"):
+            return count
+        count += step
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("lose", ["nothing", "unsynced"])
+def test_one_member_alone_is_killed_at_every_effect(lose):
+    assert kill_at_every_effect(PLAIN | {"members": 1}, "m1", lose) > 60
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("lose", ["nothing", "unsynced"])
+def test_one_member_with_snapshots_and_seals_is_killed_at_every_effect(lose):
+    assert kill_at_every_effect(SEALED, "m1", lose) > 80
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("node", ["m1", "m3"])
+def test_a_member_of_three_is_killed_at_every_effect(node):
+    assert kill_at_every_effect(WITH_SNAPSHOTS, node, "unsynced", step=3) > 100
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("lose", ["nothing", "unsynced"])
+@pytest.mark.parametrize("node", ["m1", "m2", "m3"])
+def test_every_member_of_three_is_killed_at_every_effect(node, lose):
+    assert kill_at_every_effect(WITH_SNAPSHOTS, node, lose) > 100
+
+
+@pytest.mark.parametrize(("mutant", "bug"), [("D09", "StorageCorrupt"), ("D14", "durable before")])
+def test_the_loop_meets_a_planted_bug(mutant, bug):
+    """A torn tail stops the boot; an acknowledgement doesn't wait for the disk."""
+    with planted(mutant), pytest.raises(AssertionError, match=bug):
+        kill_at_every_effect(PLAIN, "m1", "unsynced")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fault", ["error", "full"])
+def test_a_disk_fails_at_every_moment_of_a_short_run(fault):
+    for at in range(0, 700, 20):
+        faults = (BadDisk(at, 30, "m1", 0, fault), BadDisk(at + 10, 30, "m3", 0, fault))
+        outcome = play(Plan(**WITH_SNAPSHOTS, faults=faults))
+        assert outcome.verdict == HELD, (at, outcome.invariant, outcome.message)

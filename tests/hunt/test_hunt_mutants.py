@@ -1,0 +1,102 @@
+"""Planted bugs are found, made small, and gone again."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from simswarm.hunt.mutants import MUTANTS, mutant, planted
+from simswarm.hunt.planfile import read, write
+from simswarm.hunt.raft.draw import plan_of
+from simswarm.hunt.raft.plan import Plan
+from simswarm.hunt.raft.run import HELD, play
+from simswarm.hunt.raft.simplifications import plan_shrinker
+from simswarm.hunt.search import Chunk, Search, run_chunk
+from simswarm.hunt.target import Managers
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.raft.raft import Raft
+
+QUICK = ("D03", "E04", "E24", "L10", "R07", "R17", "R18")
+"""Found within about a hundred hunts."""
+SLOW = [id for id, found in MUTANTS.items() if not found.equivalent and id not in QUICK]
+
+
+def found_within(id: str, seeds: int):
+    totals = run_chunk(Chunk(Managers("swarm", id), 1, seeds))
+    return totals.failed[0] if totals.failed else None
+
+
+@pytest.mark.parametrize("id", QUICK)
+def test_a_planted_bug_is_found_by_the_invariant_it_breaks(id):
+    failure = found_within(id, 400)
+    assert failure is not None
+    assert failure[1] in MUTANTS[id].caught_by
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("id", SLOW)
+def test_every_planted_bug_is_found_in_time(id):
+    assert found_within(id, 8000) is not None
+
+
+def test_a_planted_bug_is_gone_afterwards():
+    before = Raft.send_durable
+    with planted("D03"):
+        assert Raft.send_durable is not before
+        assert play(Plan()).violated
+    assert Raft.send_durable is before
+    assert play(Plan()).verdict == HELD
+
+
+def test_every_mutant_can_be_planted_and_removed():
+    for id in MUTANTS:
+        with planted(id):
+            pass
+    assert play(Plan()).verdict == HELD
+
+
+def test_an_unknown_mutant_is_refused_with_what_there_is():
+    with pytest.raises(InvalidSpec, match="E04"):
+        mutant("X99")
+
+
+@pytest.mark.slow
+def test_what_is_left_still_fails_and_each_fault_is_necessary():
+    seed, invariant, _ = found_within("R02", 400)
+    caught = Managers("swarm", "R02").shrink(seed)
+    small = caught.finding.plan
+    assert caught.outcome.invariant == invariant
+    assert len(small.faults) < len(caught.found.faults)
+    assert all(caught.necessary)
+    again = read(write(caught.finding))
+    with planted(again.mutant):
+        outcome = play(again.plan)
+        assert (outcome.invariant, outcome.digest) == (invariant, caught.outcome.digest)
+        for position in range(len(small.faults)):
+            rest = small.faults[:position] + small.faults[position + 1 :]
+            assert play(replace(small, faults=rest)).invariant != invariant
+
+
+@pytest.mark.slow
+def test_shrinking_keeps_to_its_budget():
+    with planted("R18"):
+        plans = (plan_of(seed, "swarm") for seed in range(100))
+        plan = next(plan for plan in plans if play(plan).violated)
+        shrinker = plan_shrinker(plan, play(plan), budget=5)
+        shrinker.shrink()
+    assert shrinker.runs <= 5
+
+
+def test_a_search_stops_at_the_first_violation_and_knows_where_to_go_on():
+    # in this process, so that nothing is planted in another test's worker
+    with ThreadPoolExecutor(1) as pool:
+        found = Search(Managers("swarm", "R07"), 1, 400)
+        found.run(pool, 1)
+        assert found.totals.failed
+        clean = Search(Managers("calm"), 1, 25)
+        clean.run(pool, 1)
+    assert not clean.totals.failed
+    assert clean.totals.runs == 25
+    assert clean.next_seed == 26

@@ -1,0 +1,42 @@
+"""Plans: what is drawn is valid, and a file gives back what was written."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from simswarm.hunt.raft.draw import PROFILES, plan_of
+from simswarm.hunt.raft.plan import Crash, CrashOnEvent, Link, Partition, Plan
+from simswarm.lab.strategies import hunt_plans
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.values import replace
+
+
+@settings(max_examples=60, deadline=None)
+@given(st.sampled_from(sorted(PROFILES)).flatmap(hunt_plans))
+def test_every_plan_drawn_is_valid(plan):
+    plan.validate()
+
+
+def test_a_seed_gives_the_same_plan_to_every_drawer():
+    assert plan_of(7, "swarm") == plan_of(7, "swarm")
+    assert plan_of(7, "swarm") != plan_of(8, "swarm")
+
+
+def test_swarm_testing_leaves_whole_kinds_out():
+    kinds = [frozenset(type(fault) for fault in plan_of(n, "swarm").faults) for n in range(60)]
+    for kind in (Crash, CrashOnEvent, Partition, Link):
+        have = sum(kind in found for found in kinds)
+        assert 5 < have < 55, kind
+
+
+def test_the_simplest_plan_is_harmless():
+    assert Plan().faults == ()
+    Plan().validate()
+
+
+def test_a_member_in_two_groups_is_refused():
+    plan = replace(Plan(), faults=(Partition(0, 10, (("m1",), ("m1", "m2"))),))
+    with pytest.raises(InvalidSpec, match="two groups"):
+        plan.validate()

@@ -1,0 +1,142 @@
+"""Three mistakes in a Raft are found and made small; without them it survives."""
+
+from __future__ import annotations
+
+import ast
+import inspect
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from simswarm import lab
+from simswarm.lab.students import VERSIONS, glue, glued
+
+MISTAKES = {
+    "ada": {"election safety"},
+    "ben": {"committed entries are durable", "progress", "members catch up"},
+    "cleo": {"committed entries are durable", "progress", "members catch up"},
+}
+STUDENTS = sorted(MISTAKES)
+FOLDER = Path(inspect.getfile(glue)).parent
+
+
+@pytest.fixture(scope="module")
+def reports():
+    seeds = range(650, 750)
+    return {
+        name: lab.hunt(glued(VERSIONS[name]), seeds=seeds, profile="basic") for name in STUDENTS
+    }
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", STUDENTS)
+def test_a_students_mistake_is_found(reports, name):
+    report = reports[name]
+    assert report.invariant in MISTAKES[name]
+    assert report.runs <= 100
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", STUDENTS)
+def test_a_students_mistake_is_found_in_the_first_hundred_seeds(name):
+    assert lab.hunt(glued(VERSIONS[name]), seeds=100, budget=0).invariant in MISTAKES[name]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", STUDENTS)
+def test_what_is_found_is_made_small_and_each_fault_that_is_left_is_necessary(reports, name):
+    counterexample = reports[name].findings[0]
+    assert len(counterexample.plan.faults) <= 4
+    assert len(counterexample.plan.faults) < len(counterexample.original.faults)
+    assert counterexample.necessary == (True,) * len(counterexample.plan.faults)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", STUDENTS)
+def test_the_smallest_plan_shows_the_same_run_again(reports, name):
+    counterexample = reports[name].findings[0]
+    again = lab.play(glued(VERSIONS[name]), counterexample.plan)
+    assert again.digest == counterexample.outcome.digest
+    assert again.message == counterexample.outcome.message
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", STUDENTS)
+def test_the_correction_is_what_the_smallest_plan_needed(reports, name):
+    outcome = lab.play(glued(VERSIONS[f"{name}-corrected"]), reports[name].findings[0].plan)
+    assert outcome.verdict == "held", outcome.message
+
+
+@pytest.mark.slow
+def test_the_corrected_raft_survives():
+    report = lab.hunt(glued(VERSIONS["ada-corrected"]), seeds=100)
+    assert report.held, str(report)
+    assert report.counters["elections"] > 100
+    assert report.counters["commits"] > 500
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seeds", [200, pytest.param(1000, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("members", [3, 5])
+def test_the_corrected_raft_survives_much_more(members, seeds):
+    report = lab.hunt(glued(VERSIONS["ada-corrected"]), members=members, seeds=seeds)
+    assert report.held, str(report)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["ben", "cleo"])
+def test_a_mistake_is_found_by_what_clients_see_alone(name):
+    class Hidden(glued(VERSIONS[name])):
+        view = None
+
+        def __getattribute__(self, what):
+            if what == "view":
+                raise AttributeError(what)
+            return super().__getattribute__(what)
+
+    report = lab.hunt(Hidden, seeds=400, budget=0)
+    assert not report.held
+    assert report.counters["views"] == 0
+
+
+def test_the_students_raft_knows_nothing_of_simswarm():
+    tree = ast.parse((FOLDER / "raft.py").read_text())
+    imported = [
+        alias.name if isinstance(node, ast.Import) else node.module
+        for node in ast.walk(tree)
+        if isinstance(node, ast.Import | ast.ImportFrom)
+        for alias in node.names
+    ]
+    assert imported
+    assert all(module.split(".")[0] in sys.stdlib_module_names for module in imported)
+
+
+def test_the_glue_has_fifty_lines_of_code():
+    tree = ast.parse(inspect.getsource(glue))
+    (body,) = [node for node in tree.body if isinstance(node, ast.ClassDef)]
+    code = [line for line in ast.unparse(body).splitlines() if line.strip()]
+    docs = sum(isinstance(node, ast.Expr | ast.FunctionDef) for node in ast.walk(body))
+    assert docs
+    assert len(code) <= 50
+
+
+@pytest.mark.slow
+def test_another_process_with_another_hash_seed_finds_the_same():
+    code = (
+        "from simswarm import lab; from simswarm.lab.students import VERSIONS, glued;"
+        "r = lab.hunt(glued(VERSIONS['ada']), seeds=range(650, 660), profile='basic');"
+        "print(r.findings[0].outcome.digest, len(r.findings[0].plan.faults))"
+    )
+    answers = [
+        subprocess.run(
+            [sys.executable, "-c", code],
+            env={"PYTHONHASHSEED": seed, "PATH": "", "PYTHONPATH": str(FOLDER.parents[2])},
+            capture_output=True,
+            text=True,
+            check=True,
+        ).stdout
+        for seed in ("1", "2")
+    ]
+    assert answers[0] == answers[1]

@@ -1,0 +1,209 @@
+"""Recorded and simulated swarms side by side: equal ones are found equal, planted differences are
+each caught."""
+
+import gzip
+import json
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from simswarm.cli.app import run
+from simswarm.live.compare.facts import Name, facts
+from simswarm.live.compare.history import History
+from simswarm.live.compare.judging import Comparison, compare
+from simswarm.live.compare.phases import shared_steps, split_into_phases
+from simswarm.live.compare.recorded import read_recording
+from simswarm.live.compare.sides import run_seeds
+from simswarm.live.compare.steps import Step
+from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.loading.write import lock
+
+ROOT = Path(__file__).resolve().parents[3]
+RECORDING = ROOT / "tests" / "data" / "recordings" / "c-worker-crash.jsonl.gz"
+SCENARIO = ROOT / "scenarios" / "fidelity" / "c-worker-crash.yaml"
+SEEDS = range(1, 25)
+Records = list[dict[str, Any]]
+
+
+def played(seeds: range = SEEDS, **settings: Any) -> list[History]:
+    named = {path.replace("__", "."): value for path, value in settings.items()}
+    return run_seeds(lock(load_scenario(SCENARIO, named, runnable=True)), seeds)
+
+
+@pytest.fixture(scope="module")
+def simulated() -> list[History]:
+    return played()
+
+
+def rewritten(folder: Path, change: Callable[[Records], Records | None]) -> Path:
+    """The recording with something changed in every run."""
+    records = [json.loads(line) for line in gzip.decompress(RECORDING.read_bytes()).splitlines()]
+    changed = change(records)
+    path = folder / "changed.jsonl"
+    lines = [json.dumps(record) for record in (records if changed is None else changed)]
+    path.write_text("\n".join(lines))
+    return path
+
+
+def wrong(found: Comparison) -> set[str]:
+    return {f"{row.name.subject}: {row.name.what}" for row in found.differences}
+
+
+@pytest.mark.slow
+def test_recorded_and_simulated_worker_crash_are_the_same(simulated: list[History]) -> None:
+    found = compare(read_recording(RECORDING), simulated, simulated[0])
+    assert wrong(found) == set()
+    assert found.same
+    kinds = {row.name.kind for row in found.rows}
+    assert kinds == {"count", "order", "timer", "work"}
+
+
+@pytest.mark.slow
+def test_names_of_nodes_slots_and_images_do_not_matter(
+    simulated: list[History], tmp_path: Path
+) -> None:
+    def rename(records: Records) -> Records:
+        text = json.dumps(records).replace("lab/web:v1", "registry/shop:2026")
+        text = text.replace("node-", "host-").replace('"slot": 5', '"slot": 12')
+        return json.loads(text)  # type: ignore[no-any-return]
+
+    assert compare(read_recording(rewritten(tmp_path, rename)), simulated).same
+
+
+def tasks(records: Records, name: str) -> Records:
+    return [one for one in records if one["kind"] == "task" and one["task"].endswith(name)]
+
+
+def never_replaced(records: Records) -> Records:
+    replacements = [one["task"] for one in tasks(records, "#2") if one["service"] == "web"]
+    return [one for one in records if one.get("task") not in replacements]
+
+
+def ends_well(records: Records) -> None:
+    for one in records:
+        if one.get("state") == "failed":
+            one.update(state="complete", err="", exit=0)
+
+
+def told_otherwise(records: Records) -> None:
+    for one in records:
+        if one.get("state") == "failed":
+            one["err"] = "task: it went wrong"
+
+
+def replaced_too_early(records: Records) -> None:
+    for one in tasks(records, "#2"):
+        if one["service"] == "web":
+            one["created"] -= 6
+
+
+def started_without_delay(records: Records) -> None:
+    for one in tasks(records, "#2"):
+        one["desired"] = "running"
+
+
+def delayed_too_long(records: Records) -> None:
+    for one in tasks(records, "#2"):
+        if one["service"] == "web" and one["desired"] == "running":
+            one["t"] += 2
+            one["ts"] += 2
+
+
+def came_back_to_its_node(records: Records) -> None:
+    for one in tasks(records, "#2"):
+        one["node"] = "node-5"
+
+
+def noticed_at_once(records: Records) -> None:
+    for one in records:
+        if one["kind"] == "node" and one["status"] == "down":
+            one["t"] -= 8
+
+
+def never_noticed(records: Records) -> Records:
+    return [one for one in records if not (one["kind"] == "node" and one["t"] > 5)]
+
+
+def one_more_task(records: Records) -> None:
+    more = [dict(one, task="web.7#1", slot=7) for one in tasks(records, "web.1#1")]
+    records += more
+
+
+PLANTED = [
+    (never_replaced, "web: tasks made"),
+    (ends_well, "web: at the end complete"),
+    (told_otherwise, "web: at the end failed: task: non-zero exit (255)"),
+    (replaced_too_early, "web: the old task was to stop / a new one was made"),
+    (started_without_delay, "web: replacement had to wait"),
+    (delayed_too_long, "web: replacement had to wait"),
+    (came_back_to_its_node, "web: on the node of 'boot'"),
+    (noticed_at_once, "swarm: down after 'crash'"),
+    (never_noticed, "swarm: the node of 'crash' becomes down"),
+    (one_more_task, "web: at the end running"),
+]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("plant", "caught"), PLANTED, ids=lambda one: getattr(one, "__name__", ""))
+def test_planted_difference_in_a_recording_is_caught(
+    simulated: list[History],
+    tmp_path: Path,
+    plant: Callable[[Records], Records | None],
+    caught: str,
+) -> None:
+    assert caught in wrong(compare(read_recording(rewritten(tmp_path, plant)), simulated))
+
+
+@pytest.mark.slow
+def test_step_that_only_one_side_has_is_reported(simulated: list[History], tmp_path: Path) -> None:
+    path = rewritten(tmp_path, lambda records: [one for one in records if one["kind"] != "fault"])
+    found = compare(read_recording(path), simulated)
+    assert "'crash' of a worker was simulated, not recorded" in found.steps
+    assert not found.same
+
+
+@pytest.mark.slow
+def test_other_settings_of_the_swarm_are_caught() -> None:
+    found = compare(read_recording(RECORDING), played(cluster__dispatcher_heartbeat="2s"))
+    assert "swarm: down after 'crash'" in wrong(found)
+
+
+@pytest.mark.slow
+def test_given_run_that_differs_from_every_seed_is_caught(simulated: list[History]) -> None:
+    given = simulated[0]
+    tasks = tuple(task for task in given.tasks if (task.service, task.slot) != ("web", "2"))
+    found = compare(read_recording(RECORDING), simulated, replace(given, tasks=tasks))
+    assert "web: at the end running" in wrong(found)
+
+
+def test_command_ends_in_code_1_on_a_difference(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    same = ["compare", str(RECORDING), str(SCENARIO), "--seeds", "1..2", "-j", "1"]
+    assert run(["--format", "json", *same]) == 0
+    answer = json.loads(capsys.readouterr().out)
+    assert answer["same"]
+    assert answer["facts"]
+    less = rewritten(tmp_path, lambda records: [one for one in records if "glob" not in str(one)])
+    assert run(["compare", str(less), *same[2:]]) == 1
+    assert "'create' of glob was simulated, not recorded" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("took", [0.4, 5.0])
+def test_leader_of_a_forced_cluster_belongs_to_that_command_however_slow(took: float) -> None:
+    crash = Step(18.0, "crash", "m1", "crash m1", on_node=True)
+    force = Step(30.0, "init", "m2", "swarm init --force-new-cluster", on_node=True, took=took)
+    leaders, managers = ((0.0, "m1"), (30.1, "m2")), frozenset({"m1", "m2"})
+    history = History("run", (crash, force), (), (), (), leaders, managers, end=60.0)
+    _, phases = split_into_phases(shared_steps([history], []), history)
+    elected = Name("swarm", "leaders elected", "count")
+    assert [facts(history, phase, phase.end)[elected] for phase in phases] == [0, 1]
+
+
+def test_file_that_is_no_recording_is_refused(tmp_path: Path) -> None:
+    path = tmp_path / "no.jsonl"
+    path.write_text('{"kind": "task"}\n')
+    assert run(["compare", str(path), str(SCENARIO)]) == 2

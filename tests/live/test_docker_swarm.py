@@ -1,0 +1,339 @@
+"""Docker's own swarm: translations, snapshots and limits without an engine, and one real run."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import struct
+import time
+
+import pytest
+
+from simswarm.docker.api import answers
+from simswarm.docker.api.object_json import node_json
+from simswarm.docker.api.service_json import service_json, spec_json, task_json
+from simswarm.docker.client import parse
+from simswarm.docker.errors import daemon_error
+from simswarm.docker.units import moment
+from simswarm.live.docker_swarm import limits
+from simswarm.live.docker_swarm.history import History, Snapshot
+from simswarm.live.docker_swarm.polling import PERIOD, Poller
+from simswarm.live.docker_swarm.translation import Directory, network_body, read_logs
+from simswarm.live.options import LiveOptions
+from simswarm.live.session import play_live
+from simswarm.live.supervisor.following import LONGEST_SILENCE, Unobserved
+from simswarm.live.supervisor.state import StateFolder
+from simswarm.runner.runner import ScenarioRunner
+from simswarm.runner.state.committed import CommittedState
+from simswarm.scenario.grammar import variables
+from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.model.expect import KINDS
+from simswarm.swarm.base.time import MILLISECOND, SECOND
+from simswarm.swarm.model.networks import MTU_OPTION, Driver, NetworkSpec
+from simswarm.swarm.model.objects import (
+    Meta,
+    Node,
+    NodeDescription,
+    NodeState,
+    NodeStatus,
+    Service,
+    Task,
+    TaskState,
+    TaskStatus,
+)
+from simswarm.swarm.model.specs import ContainerSpec, NodeSpec, ServiceSpec, TaskSpec
+from simswarm.swarm.wire.logs import LogsEnded
+from simswarm.worlds.live.guest.engine_roles import read_roles
+from simswarm.worlds.live.guest.orders import LoggedRole
+
+WEB = ServiceSpec("web", TaskSpec(ContainerSpec("web:1")))
+
+
+def scenario_of(tmp_path, text):
+    path = tmp_path / "scenario.yaml"
+    path.write_text(f"simswarm: 1\nname: test\n{text}")
+    return load_scenario(path)
+
+
+# ── translations ─────────────────────────────────────────────────────────────────────────────
+
+
+@pytest.mark.parametrize(
+    "flags",
+    [
+        "--replicas 3 --publish 80:80 --reserve-memory 1g --limit-pids 5 --restart-window 1m",
+        "--health-cmd true --health-start-period 5s --health-start-interval 1s",
+        "--mount type=volume,src=a,dst=/a,volume-driver=x,volume-opt=k=v",
+        "--mode global-job --constraint node.role==worker --log-driver local --log-opt a=b",
+        "--update-order start-first --rollback-max-failure-ratio 0.25 --dns 1.1.1.1 --init",
+    ],
+)
+def test_a_spec_that_is_read_and_sent_back_is_unchanged(flags):
+    sent = spec_json(parse(f"service create --name web {flags} web:1").command.spec)
+    assert spec_json(answers.read_service_spec(json.loads(json.dumps(sent)))) == sent
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        "rpc error: code = AlreadyExists desc = secret a already exists",
+        "rpc error: code = Unknown desc = update out of sequence",
+        "swarm is not locked",
+    ],
+)
+def test_an_error_keeps_the_words_of_the_engine(message):
+    assert daemon_error(answers.read_error(message)) == f"Error response from daemon: {message}"
+
+
+@pytest.mark.parametrize(("given", "sent"), [(None, "1450"), ("9000", "1450"), ("1200", "1200")])
+def test_an_overlay_gets_at_most_the_mtu_of_the_lan(given, sent):
+    driver = given and Driver("overlay", ((MTU_OPTION, given),))
+    assert network_body(NetworkSpec("front", driver))["Options"] == {MTU_OPTION: sent}
+
+
+def test_logs_of_a_service_name_their_task():
+    ids = "com.docker.swarm.node.id=n,com.docker.swarm.service.id=s,com.docker.swarm.task.id=t"
+    line = f"1970-01-01T00:00:02.000000000Z {ids} it has begun\n".encode()
+    lines, end = read_logs(struct.pack("!BxxxI", 2, len(line)) + line, {"t": 3})
+    assert (lines.node_id, lines.service_id, lines.task_id, lines.slot) == ("n", "s", "t", 3)
+    assert [(one.at, one.text, one.is_error) for one in lines.lines] == [
+        (2 * SECOND, "it has begun", True)
+    ]
+    assert end == LogsEnded()
+
+
+def test_roles_are_read_from_complete_lines_of_the_log(tmp_path):
+    log = tmp_path / "engine.log"
+    log.write_text(
+        'time="1" level=info msg="Docker daemon" commit=5d6db84\n'
+        'time="2" level=error msg="task failed" error="a became leader at term 9"\n'
+        'time="3" level=info msg="5c1a became leader at term 2" module=raft\n'
+        'time="4" level=info msg="Stopping manager"'
+    )
+    first = read_roles(log, 0)
+    assert first.roles == (LoggedRole("1", "started", 0), LoggedRole("3", "leader", 2))
+    log.write_text(log.read_text() + " module=node\n")
+    assert read_roles(log, first.position).roles == (LoggedRole("4", "stopped", 0),)
+
+
+# ── snapshots ────────────────────────────────────────────────────────────────────────────────
+
+
+def node(hostname="w1", version=1):
+    description = NodeDescription(hostname)
+    meta, status = Meta(version, SECOND, SECOND), NodeStatus(NodeState.READY)
+    return node_json(Node("n", NodeSpec(), meta, description, status))
+
+
+def service(id="s", at=2 * SECOND):
+    return service_json(Service(id, WEB, Meta(at // SECOND, at, at)))
+
+
+def task(state, at):
+    meta = Meta(at // SECOND, 3 * SECOND, at)
+    status = TaskStatus(state)
+    return task_json(Task("t", WEB.task, "s", "web", status, TaskState.RUNNING, 1, "n", meta))
+
+
+def committed(*snapshots):
+    history, state = History(Directory({})), CommittedState()
+    for snapshot in snapshots:
+        for commit in history.follow(snapshot):
+            state.commit(commit.changes, 0)
+    return state
+
+
+def test_changes_have_the_times_at_which_docker_wrote_them():
+    history = History(Directory({}, {"big.example": "w1"}))
+    snapshot = Snapshot([task(TaskState.RUNNING, 5 * SECOND)], [service()], [node("big.example")])
+    states = [
+        (commit.at, dict(fields)["to"], dict(fields)["assigned"])
+        for commit in history.follow(snapshot)
+        for kind, fields in commit.records
+        if kind == "task.state"
+    ]
+    assert states == [(3 * SECOND, "new", None), (5 * SECOND, "running", "w1")]
+    assert history.follow(snapshot) == []
+
+
+def test_the_volumes_of_a_task_are_recorded_once_and_before_it_runs():
+    history, found = History(Directory({})), []
+    for version, state in enumerate((TaskState.RUNNING, TaskState.FAILED), 20):
+        item = task(state, version * SECOND) | {"Version": {"Index": version}}
+        mount = {"Type": "volume", "Source": "on-{{.Node.Hostname}}", "Target": "/data"}
+        item["Spec"]["ContainerSpec"]["Mounts"] = [mount]
+        for commit in history.follow(Snapshot([item], [service()], [node()])):
+            found += [(commit.at, dict(one)) for kind, one in commit.records if kind == "task.data"]
+    ((at, fields),) = found
+    assert at <= 3 * SECOND
+    assert fields["volumes"] == ("on-w1",)
+
+
+def test_a_task_waits_for_the_name_of_its_node():
+    tasks = [task(TaskState.RUNNING, 5 * SECOND)]
+    state = committed(
+        Snapshot(tasks, [service()], [node("")]), Snapshot(tasks, [service()], [node(version=6)])
+    )
+    assert state.services_by_name["web"].settled
+    assert state.node_named("w1").occupied == 1
+
+
+def test_a_service_can_be_removed_and_created_again_between_two_snapshots():
+    state = committed(Snapshot([], [service()], []), Snapshot([], [service("new", 9 * SECOND)], []))
+    assert state.services_by_name["web"].service.id == "new"
+
+
+class FakeManager:
+    """A leader without objects, which may hang."""
+
+    name, up, paused, is_starting, last_end, hangs = "m1", True, False, False, 0, False
+
+    def __init__(self):
+        self.api = self
+        self.roles = [LoggedRole(moment(MILLISECOND), "leader", 2)]
+
+    async def read_roles(self):
+        roles, self.roles = self.roles, []
+        return tuple(roles)
+
+    def from_wall(self, at):
+        return at
+
+    async def get(self, path):
+        if self.hangs:
+            await asyncio.Event().wait()
+        return None if path == "/swarm" else []
+
+
+async def poll(poller, now):
+    poller.step(now, float("inf"))
+    for _ in range(20):
+        await asyncio.sleep(0)
+    return poller.observed_until
+
+
+def poller_of(manager):
+    def ignore(*arguments):
+        pass
+
+    return Poller({"m1": manager}, History(Directory({})), ignore, ignore, ignore)
+
+
+def test_the_observed_time_waits_for_a_leader_that_hangs(run):
+    async def check():
+        manager, start = FakeManager(), time.monotonic_ns()
+        poller = poller_of(manager)
+        assert await poll(poller, start) == start
+        manager.hangs = True
+        assert await poll(poller, start + PERIOD) == start
+        with pytest.raises(Unobserved, match="the leader m1 has not answered"):
+            await poll(poller, start + LONGEST_SILENCE + PERIOD)
+
+    run(check())
+
+
+@pytest.mark.parametrize("fault", ["paused", "crashed", "deposed"])
+def test_the_observed_time_goes_on_without_a_working_leader(run, fault):
+    async def check():
+        manager, start = FakeManager(), time.monotonic_ns()
+        manager.hangs = True
+        poller = poller_of(manager)
+        assert await poll(poller, start + SECOND) < start + SECOND
+        manager.paused, manager.up = fault == "paused", fault != "crashed"
+        if fault == "deposed":
+            manager.roles = [LoggedRole(moment(SECOND), "follower", 3)]
+        poller.stop_asking("m1")
+        await poll(poller, start + SECOND)
+        assert await poll(poller, start + 2 * SECOND) == start + 2 * SECOND
+
+    run(check())
+
+
+# ── what can't be observed ───────────────────────────────────────────────────────────────────
+
+
+def test_every_expectation_and_variable_was_considered():
+    """For a new one, decide if Docker's swarm shows it, and if not, add it to `limits.py`."""
+    assert set(KINDS) - {"exposure", "raft"} == {
+        *("converged", "leader_elected", "availability", "data_kept", "running", "spread"),
+        *("update", "placement", "always", "never", "eventually", "at_end"),
+    }
+    assert set(variables.NODE) - set(limits.UNOBSERVED_VARIABLES) == {
+        *("role", "status", "availability", "tasks", "up", "leader")
+    }
+    assert set(variables.RAFT) - {"snapshots"} == {
+        *("leader", "term", "members", "members_reachable"),
+        *("leaders_in_same_term", "leader_changes"),
+    }
+
+
+def test_what_is_not_observed_never_passes(tmp_path):
+    text = """
+cluster: {managers: 1, workers: 0}
+events: [{at: 1s, crash: m1, for: 1s}]
+until: 10s
+expect:
+  - {raft: {committed_lost: 0}}
+  - {raft: {committed_lost: 0, leader_changes: 5}}
+  - {at_end: nodes.m1.gossip_deaths == 0}
+  - {raft: {committed_lost: 0, leader_changes: 0}}
+  - {raft: {leader_changes: 5}}
+"""
+    runner = ScenarioRunner(scenario_of(tmp_path, text))
+    expectations = runner.simulation.expectations
+    expectations.checkers = [*map(limits.observing, expectations.checkers)]
+    results = runner.run().expectations
+    assert [one.verdict for one in results] == [*["undecided"] * 3, "fail", "pass"]
+    assert all(limits.NOT_OBSERVABLE in one.message for one in results[:3])
+
+
+@pytest.mark.parametrize(
+    ("text", "codes"),
+    [
+        ("events: [{at: 1s, docker: --host m1 events --since 1h --until 0s}]", ["E401"]),
+        ("events: [{at: 1s, docker: swarm ca --rotate}]", ["E401"]),
+        ("events: [{at: 1s, docker: service create --name events volume:1}]", []),
+        ("events: [{when: nodes.w1.gossip_members < 6, note: split}]", ["E401"]),
+        ("events: [{when: raft.snapshots > 0, note: made}]", ["E401"]),
+        ("events: [{at: 1s, crash: {target: w1, containers: run}}]", ["W401"]),
+        ("events: [{at: 1s, crash: {target: w1, containers: stop}}]", []),
+        ("cluster: {raft: {tick: 200ms}}", ["E402"]),
+        ("cluster: {managers: 1, raft: {tick: 200ms}}", ["W401"]),
+        ("cluster: {nodes: {w1: {platform: arm64}}}", ["E402"]),
+    ],
+)
+def test_what_docker_cannot_do_is_refused(tmp_path, text, codes):
+    findings = limits.docker_findings(scenario_of(tmp_path, text), ())
+    assert [code for code, *_ in findings] == codes
+
+
+# ── a real swarm ─────────────────────────────────────────────────────────────────────────────
+
+
+@pytest.mark.live
+@pytest.mark.slow
+def test_docker_scales_without_restarts_and_replaces_the_tasks_of_a_crashed_node(machine, tmp_path):
+    text = """
+cluster: {managers: 1, workers: 1, dispatcher_heartbeat: 1s, nodes: {w1: {hostname: big.example}}}
+stack:
+  services:
+    web:
+      image: simswarm-test/absent:1
+      healthcheck: {test: "true", interval: 1s}
+      deploy: {replicas: 1, endpoint_mode: dnsrr, restart_policy: {delay: 100ms}}
+events:
+  - {when: services.web.running == 1, scale: {web: 2}}
+  - {id: crash, when: services.web.running == 2, crash: w1}
+expect:
+  - {converged: {after: crash, within: 50s, stable: 1s}}
+  - {eventually: nodes.w1.status == 'down', after: crash, within: 50s}
+  - {raft: {committed_lost: 0}}
+"""
+    folder = StateFolder("docker-test", tmp_path / "live")
+    done = play_live(scenario_of(tmp_path, text), folder, LiveOptions("docker"), print)
+    assert [one.verdict for one in done.expectations] == ["pass", "pass", "undecided"]
+    assert done.result["live"]["kind"] == "docker"
+    assert done.result["raft"]["leader"] == "m1"
+    changes = [one for one in done.records if one.kind == "task.state"]
+    assert [one.get("assigned") for one in changes if one.get("desired") == "shutdown"] == ["w1"]
+    assert not folder.exists

@@ -1,0 +1,55 @@
+"""Every fault and setting of the network is acted by a live swarm, or refused."""
+
+from __future__ import annotations
+
+import pytest
+
+from simswarm.live.fault_support import check_faults
+from simswarm.live.options import LiveOptions
+from simswarm.scenario.loading.load import read
+
+COLUMNS = (LiveOptions(), LiveOptions(kind="docker"), LiveOptions(engine="none"))
+
+
+def codes(text: str) -> tuple[str, ...]:
+    reading, wrong = read(f"simswarm: 1\n{text}\n", {})
+    assert reading is not None, wrong
+    found = (check_faults(reading.scenario, options) for options in COLUMNS)
+    return tuple(" ".join(code for code, *_ in findings) for findings in found)
+
+
+@pytest.mark.parametrize(
+    ("action", "expected"),
+    [
+        ("crash: w1", ("", "", "")),
+        ("crash: {target: w1, lose: unsynced}", ("", "", "W401")),
+        ("crash: {target: w1, graceful: true}", ("", "", "E401")),
+        ("crash: {target: w1, containers: stop}", ("", "", "E401")),
+        ("crash: {target: w1, at_effect: 3}", ("E401",) * 3),
+        ("patch: w1", ("", "", "E401")),
+        ("slow: {target: w1, service_time: 1ms}", ("E401",) * 3),
+        ("disk: {target: w1, full: true}", ("E401",) * 3),
+        ("clock: {target: w1, jump: 1h}", ("E401",) * 3),
+        ("partition: {groups: [w1], only: gossip}", ("", "", "E401")),
+        ("link: {latency: 1s, loss: 5%, duplicate: 1%, reorder: 1%}", ("", "", "")),
+        ("link: {loss: 5%, burst: 3, hold: true}", ("", "", "E401 E401")),
+        ("link: {mtu: 300b}", ("", "", "E401")),
+        ("link: {mtu: 1420b}", ("E401",) * 3),
+        ("link: {drop: AppendEntries}", ("E401",) * 3),
+    ],
+)
+def test_each_kind_of_swarm_refuses_the_faults_that_it_cannot_act(action, expected):
+    assert codes(f"events: [{{at: 1s, {action}}}]") == expected
+
+
+@pytest.mark.parametrize(
+    ("cluster", "expected"),
+    [
+        ("network: wan", ("", "", "E402")),
+        ("network: flaky", ("W401", "W401", "E402")),
+        ("zones: [a, b], between_zones: {latency: 5ms}", ("", "", "E402")),
+        ("nodes: {m1: {service_time: 1ms, clock: {skew: 1s}}}", ("E402 E402",) * 3),
+    ],
+)
+def test_each_kind_of_swarm_refuses_the_settings_that_it_cannot_act(cluster, expected):
+    assert codes(f"cluster: {{{cluster}}}") == expected

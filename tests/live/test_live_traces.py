@@ -1,0 +1,205 @@
+"""Traces of node processes: written, read while they grow, merged into one."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from simswarm.live.supervisor.state import StateFolder
+from simswarm.live.supervisor.world import LiveWorld
+from simswarm.swarm.base.effects import WriteMode
+from simswarm.swarm.base.errors import RemoteProtocolError
+from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.model.objects import Node, Service
+from simswarm.swarm.model.specs import ContainerSpec, NodeSpec, ServiceSpec, TaskSpec
+from simswarm.swarm.raft import Role
+from simswarm.swarm.store import Change, Created, Deleted, Updated
+from simswarm.worlds.live.traces import Applied, Observed, Reached, Seen, TraceReader, TraceWriter
+from simswarm.worlds.live.watch import RaftBooted, RaftSeen, RaftStepped, RaftWrote
+
+SERVICE = Service("s1", ServiceSpec("web", TaskSpec(ContainerSpec("a:1"))))
+NODE = Node("n1", NodeSpec("m1"))
+CHANGES: tuple[Change, ...] = (Created(SERVICE), Updated(NODE, NODE), Deleted(SERVICE))
+
+
+def test_what_is_written_is_read_with_order_and_types(tmp_path: Path) -> None:
+    writer, reader = TraceWriter(tmp_path / "trace"), TraceReader(tmp_path / "trace")
+    fields: tuple[tuple[str, Any], ...] = (
+        ("z", 1),
+        ("a", None),
+        ("list", ("x", "y")),
+        ("flag", True),
+        ("text", 'ü"\n'),
+        ("share", 0.5),
+    )
+    seen: list[RaftSeen] = [
+        RaftBooted((b"1", b"\xff")),
+        RaftWrote(WriteMode.APPEND, (b"\x00",)),
+        RaftStepped(7, Role.LEADER, 2),
+    ]
+    writer.add(Observed(5, "x.y", fields))
+    writer.add(Applied(6, 17, CHANGES))
+    for one in seen:
+        writer.add(Seen(7, one))
+    assert reader.read() == []
+    assert writer.waiting
+    writer.flush()
+    assert reader.read() == [
+        Observed(5, "x.y", fields),
+        Applied(6, 17, CHANGES),
+        *[Seen(7, one) for one in seen],
+    ]
+    assert reader.read() == []
+    reader.close()
+    writer.close()
+
+
+def test_a_half_written_line_waits_for_its_rest(tmp_path: Path) -> None:
+    path = tmp_path / "trace"
+    reader = TraceReader(path)
+    assert reader.read() == []  # not even there yet
+    line = b'["observed",1,"a",[]]\n'
+    with path.open("ab", buffering=0) as file:
+        file.write(line + line[:10])
+        assert reader.read() == [Observed(1, "a", ())]
+        assert reader.read() == []
+        file.write(line[10:])
+        assert reader.read() == [Observed(1, "a", ())]
+    reader.close()
+
+
+@pytest.mark.parametrize(
+    "text",
+    [b"nonsense", b"{}", b"[]", b'["reached"]', b'["raft",1,"!"]'],
+)
+def test_what_is_no_trace_is_refused(tmp_path: Path, text: bytes) -> None:
+    path = tmp_path / "trace"
+    path.write_bytes(text + b"\n")
+    reader = TraceReader(path)
+    with pytest.raises(RemoteProtocolError, match="not a line of a trace"):
+        reader.read()
+    reader.close()
+
+
+class Sink:
+    """Collects what a live world passes on."""
+
+    def __init__(self, world: LiveWorld) -> None:
+        self.log: list[Any] = []
+        world.observers.append(self)
+        world.on_applied = lambda manager, changes, index: self.log.append((manager, index))
+        world.on_raft = lambda manager, seen: self.log.append((manager, seen))
+
+    def on_record(self, record: TraceRecord) -> None:
+        self.log.append((record.t, record.node, record.kind))
+
+
+@pytest.fixture
+def world(tmp_path: Path) -> Iterator[LiveWorld]:
+    """A live swarm without nodes."""
+    state = StateFolder("empty", tmp_path)
+    state.create("none")
+    world = LiveWorld(state)
+    yield world
+    world.close()
+
+
+def test_records_of_several_nodes_are_merged_by_time(world: LiveWorld) -> None:
+    sink, now = Sink(world), world.now
+    world.mark_origin()
+    world.add_entry("m1", Observed(now + 10, "b", ()))
+    world.add_entry("m2", Observed(now + 5, "a", ()))
+    world.add_entry("m2", Applied(now + 11, 3, CHANGES))
+    world.add_entry("m3", Observed(now + 12, "own", ()))
+    world.add_entry("m1", Seen(now + 13, RaftStepped(1, Role.FOLLOWER, 1)))
+    world.env.run(until=now + 14)
+    assert sink.log == [
+        (5, "m2", "a"),
+        (10, "m1", "b"),
+        ("m2", 3),
+        (12, "m3", "own"),
+        ("m1", RaftStepped(1, Role.FOLLOWER, 1)),
+    ]
+
+
+def test_a_command_ends_at_the_observed_time_and_a_fault_at_the_machines(world: LiveWorld) -> None:
+    sink = Sink(world)
+    world.mark_origin()
+    world.observe("m1", "process.crash")
+    world.observe("m1", "call")
+    world.env.run(until=world.now + 60 * SECOND)
+    (ended, _, first), (crashed, _, second) = sink.log
+    assert (first, second) == ("call", "process.crash")
+    assert ended == 0 < crashed
+
+
+def test_a_record_that_comes_late_does_not_turn_time_back(world: LiveWorld) -> None:
+    sink, now = Sink(world), world.now
+    world.mark_origin()
+    world.add_entry("m1", Observed(now + 20, "a", ()))
+    world.env.run(until=now + 21)
+    world.add_entry("m2", Observed(now + 10, "late", ()))
+    world.env.run(until=now + 22)
+    assert sink.log == [(20, "m1", "a"), (21, "m2", "late")]
+
+
+def test_records_before_the_origin_get_negative_times_when_it_is_known(world: LiveWorld) -> None:
+    sink, now = Sink(world), world.now
+    world.add_entry("m1", Observed(now + 10, "a", ()))
+    world.env.run(until=now + 30)
+    assert sink.log == []
+    world.mark_origin()
+    assert sink.log == [(-20, "m1", "a")]
+
+
+def test_ctrl_c_between_two_steps_of_the_event_loop_does_not_hang(
+    world: LiveWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    run_handle = asyncio.Handle._run
+
+    def interrupted(handle: asyncio.Handle) -> None:
+        monkeypatch.undo()
+        signal.raise_signal(signal.SIGINT)  # The loop has just taken a task's first step.
+        run_handle(handle)
+
+    monkeypatch.setattr(asyncio.Handle, "_run", interrupted)
+    with pytest.raises(KeyboardInterrupt):
+        world.run(world.now + 3600 * SECOND)
+    assert asyncio.all_tasks(world._loop) == set(), "`close` would wait for this task for ever"
+
+
+def test_a_line_that_a_crash_cut_short_is_skipped(tmp_path: Path) -> None:
+    path = tmp_path / "trace"
+    whole, torn = (
+        b'["observed",1,"a",[]]\n',
+        b'["observed",2,"b',
+    )
+    path.write_bytes(whole + torn)
+    reader = TraceReader(path)
+    assert reader.read() == [Observed(1, "a", ())]
+    assert reader.is_torn
+    writer = TraceWriter(path)  # the next process of this node
+    writer.add(Observed(3, "c", ()))
+    writer.add(Reached(4))
+    writer.close()
+    assert reader.read() == [Observed(3, "c", ()), Reached(4)]
+    assert not reader.is_torn
+    reader.close()
+
+
+def test_a_trace_that_can_not_be_written_is_named(tmp_path: Path) -> None:
+    path = tmp_path / "trace"
+    writer = TraceWriter(path)
+    with open("/dev/full", "wb") as full:
+        os.dup2(full.fileno(), writer._descriptor)
+    writer.add(Observed(1, "a", ()))
+    with pytest.raises(OSError, match="No space left on device") as caught:
+        writer.flush()
+    assert caught.value.filename == str(path)

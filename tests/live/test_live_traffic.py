@@ -1,0 +1,122 @@
+"""The `traffic` of live runs: what it needs of a swarm, and real requests on hosts."""
+
+from __future__ import annotations
+
+import itertools
+
+import pytest
+
+from simswarm.live.options import LiveOptions
+from simswarm.live.session import play_live
+from simswarm.live.supervisor.state import StateFolder
+from simswarm.live.support import check_live
+from simswarm.live.tables import KnownTasks
+from simswarm.runner.runner import ScenarioRunner
+from simswarm.runner.state.dependencies import called_virtual_ip
+from simswarm.runner.state.readiness import stale_tables
+from simswarm.scenario.loading.load import load_scenario, read
+from simswarm.swarm.base.time import MILLISECOND, SECOND
+
+SHOP = """
+simswarm: 1
+begin: converged
+cluster: {managers: 1, workers: 2}
+stack:
+  services:
+    proxy: {image: proxy, ports: [{target: 80, published: 80, mode: host}]}
+    web: {image: web, deploy: {replicas: 3, endpoint_mode: dnsrr}}
+    db: {image: db}
+traffic: [{to: web, through: proxy, rate: 1/s}]
+"""
+ON_HOSTS = """
+simswarm: 1
+begin: converged
+until: 5s
+cluster: {managers: 1, workers: 1, raft: {tick: 200ms}, dispatcher_heartbeat: 60s}
+stack:
+  services:
+    proxy:
+      image: test/proxy:1
+      ports: [{target: 80, published: 80, mode: host}]
+      deploy: {endpoint_mode: dnsrr, placement: {constraints: [node.role == worker]}}
+    web:
+      image: test/web:1
+      deploy: {endpoint_mode: dnsrr, placement: {constraints: [node.role == manager]}}
+images: {"test/proxy:1": {listen: 0s}, "test/web:1": {listen: 0s}}
+traffic:
+  - {name: proxied, to: web, through: proxy, entry: w1, balancer: dns, rate: 4/s, timeout: 2s}
+  - {name: named, to: proxy, via: dnsrr, from: web, rate: 4/s, timeout: 2s}
+events: [{at: 2s, crash: w1}]
+expect: [{eventually: "flows.proxied.errors['timed out'] > 0"}]
+"""
+
+
+@pytest.mark.parametrize(
+    ("applications", "upstream", "name"),
+    [
+        ("{}", "web", ""),
+        ("{}", "db", "db"),
+        ("{web: {calls: [db]}}", "web", "db"),
+        ("{web: {calls: [tasks.db]}}", "web", ""),
+        ("{web: {calls: [db], resolve: 15s}}", "web", ""),
+        ("{proxy: {calls: [db]}}", "web", "db"),
+    ],
+)
+def test_a_virtual_ip_is_found_anywhere_behind_the_entry(applications, upstream, name):
+    runner = ScenarioRunner(load_scenario(f"{SHOP}applications: {applications}\n"))
+    runner.form()
+    assert called_virtual_ip(runner.simulation.view, "proxy", upstream) == name
+
+
+def test_trace_records_tell_when_the_tables_of_the_nodes_are_stale():
+    events = "events: [{at: 1s, scale: {web: 5}}, {at: 6s, crash: w1}]"
+    runner = ScenarioRunner(load_scenario(SHOP + events))
+    view = runner.simulation.view
+    tasks = KnownTasks(view)
+    runner.form()
+    seen, applied = set(), 0
+    while runner.end < 40 * SECOND:
+        runner.advance(runner.end + 100 * MILLISECOND)
+        for record in itertools.islice(runner.world.trace, applied, None):
+            tasks.on_record(record)
+        applied = len(runner.world.trace)
+        assert stale_tables(view) or not tasks.stale_tables()
+        seen.add(tasks.stale_tables()[3:].partition(" of ")[0])
+    assert seen == {"", "doesn't know all tasks", "still knows an old task"}
+
+
+@pytest.mark.parametrize(
+    ("text", "engine", "messages"),
+    [
+        ("traffic: [{to: web, rate: 1/s}]", "none", ["requests need real containers"]),
+        ("expect: [{data_kept: {service: db}}]", "none", ["'data_kept' needs real containers"]),
+        (
+            "traffic: [{to: web, rate: 101/s}]",
+            "docker",
+            ["a live flow has at most 100 requests a second"],
+        ),
+        ("traffic: [{to: web, through: proxy, rate: 1/s, balancer: dns}]", "docker", []),
+    ],
+)
+def test_only_what_a_live_client_cannot_do_is_refused(text, engine, messages):
+    reading, _ = read(f"simswarm: 1\n{text}\n", {})
+    found = check_live(reading, LiveOptions(engine=engine))
+    assert [problem.message for problem in found if problem.is_error] == messages
+
+
+@pytest.mark.slow
+@pytest.mark.live
+@pytest.mark.parametrize("kind", ["simswarm", pytest.param("docker", marks=pytest.mark.soak)])
+def test_requests_succeed_from_the_start_until_a_power_loss_silences_them(machine, tmp_path, kind):
+    folder = StateFolder("traffic", tmp_path)
+    run = play_live(load_scenario(ON_HOSTS), folder, LiveOptions(kind), print)
+    assert not [note for note in run.result["warnings"] if note.startswith("the run began")]
+    errors = {flow["name"]: set(flow["errors"]) for flow in run.result["traffic"]}
+    assert errors["proxied"] <= {"timed out"}
+    assert errors["named"] <= {"timed out", "unknown host"}
+    (crash,) = (record.t for record in run.trace if record.kind == "process.crash")
+    assert all(record.t > crash for record in run.trace if record.kind == "request.failed")
+    if not any("unmeasured" in note for note in run.result["warnings"]):
+        answerers = [list(flow["answered_by"]) for flow in run.result["traffic"]]
+        assert answerers == [["web"], ["proxy"]]
+        assert run.expectations[0].verdict == "pass"

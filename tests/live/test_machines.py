@@ -1,0 +1,196 @@
+"""Choosing, checking and planning machines, without an engine."""
+
+from __future__ import annotations
+
+import signal
+import time
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from docker.errors import APIError
+
+from simswarm.live.hosts import image
+from simswarm.live.hosts.addresses import Addresses, choose_address
+from simswarm.live.hosts.choice import named_machine
+from simswarm.live.hosts.fitness import swarm_lacks, system_lacks
+from simswarm.live.hosts.machine import host_limits
+from simswarm.live.hosts.plan import HostPlan, MachineRecord, release_for, version_note
+from simswarm.swarm.base.errors import Unavailable
+from simswarm.swarm.base.values import replace
+from simswarm.worlds.live.contexts import LOCAL_SOCKET
+from simswarm.worlds.live.interrupts import one_interrupt
+from tests.live.two_machines import write_context
+
+GIB = 1 << 30
+INFO = {
+    "OSType": "linux",
+    "MemTotal": 10 * GIB,
+    "NCPU": 16,
+    **dict.fromkeys(("MemoryLimit", "CpuCfsQuota", "PidsLimit"), True),
+}
+
+
+def machine_at(context: str, url: str, address: str = "") -> MachineRecord:
+    return MachineRecord(context, (("DOCKER_HOST", url),), address=address)
+
+
+@pytest.fixture(autouse=True)
+def contexts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The current context is `production`."""
+    monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
+    monkeypatch.setenv("DOCKER_CONTEXT", "production")
+    monkeypatch.delenv("DOCKER_HOST", raising=False)
+    write_context(tmp_path, "production", "ssh://root@10.1.1.1")
+
+
+def test_only_the_option_leads_to_another_machine(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert named_machine("").url == LOCAL_SOCKET
+    assert named_machine("production").url == "ssh://root@10.1.1.1"
+    for url in ("tcp://10.1.1.1:2376", "ssh://lab", "tcp://127.0.0.1:2375"):
+        monkeypatch.setenv("DOCKER_HOST", url)
+        with pytest.raises(Unavailable, match="--on default"):
+            named_machine("")
+        assert named_machine("default").url == url
+    monkeypatch.setenv("DOCKER_HOST", "unix:///run/other.sock")
+    assert named_machine("").url == "unix:///run/other.sock"
+
+
+def test_the_socket_of_a_live_swarm_is_no_machine(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    socket = tmp_path / "live/default/sockets/docker.sock"
+    socket.parent.mkdir(parents=True)
+    (socket.parent.parent / "swarm.json").touch()
+    (tmp_path / "link").symlink_to(socket)
+    for url in (f"unix://{socket}", f"unix://{tmp_path}/link"):
+        monkeypatch.setenv("DOCKER_HOST", url)
+        for entry in ("", "default"):
+            with pytest.raises(Unavailable, match="socket of a live swarm"):
+                named_machine(entry)
+        monkeypatch.setenv("SIMSWARM_LIVE_HOST", url)
+        assert named_machine("").url == named_machine("default").url == LOCAL_SOCKET
+
+
+@pytest.mark.parametrize("entry", ["production=lab", "production=0.0.0.0", "=10.1.1.1", "nosuch"])
+def test_a_wrong_entry_is_refused(entry: str) -> None:
+    with pytest.raises(Unavailable, match=r"CONTEXT=ADDRESS|docker context ls"):
+        named_machine(entry)
+
+
+@pytest.mark.parametrize(
+    ("swarm", "services", "is_refused"),
+    [
+        ({"LocalNodeState": "inactive"}, 0, False),
+        ({"LocalNodeState": "active", "ControlAvailable": True, "Nodes": 1}, 0, False),
+        ({"LocalNodeState": "active", "ControlAvailable": True, "Nodes": 1}, 1, True),
+        ({"LocalNodeState": "active", "ControlAvailable": True, "Nodes": 2}, 0, True),
+        ({"LocalNodeState": "active", "ControlAvailable": True}, 0, True),  # without a quorum
+        ({"LocalNodeState": "active", "ControlAvailable": False}, 0, True),  # a worker
+        ({"LocalNodeState": "locked"}, 0, True),
+        ({"LocalNodeState": "pending"}, 0, True),
+    ],
+)
+def test_a_machine_in_a_swarm_that_is_in_use_is_refused(
+    swarm: dict[str, Any], services: int, is_refused: bool
+) -> None:
+    assert any(lack.is_fatal for lack in swarm_lacks({"Swarm": swarm}, services)) == is_refused
+
+
+@pytest.mark.parametrize(
+    ("changes", "networks", "hosts", "message"),
+    [
+        ({"OSType": "windows"}, ["nat"], 3, "runs containers of windows"),
+        ({"SecurityOptions": ["name=rootless"]}, ["bridge"], 3, "is rootless"),
+        ({"SecurityOptions": ["name=userns"]}, ["bridge"], 3, "remaps users"),
+        ({}, ["host"], 3, "has no default bridge"),
+        ({"MemTotal": GIB}, ["bridge"], 6, "has 1024 MiB of memory, and 6 hosts need 1200 MiB"),
+        ({"MemTotal": 4096 * GIB}, ["bridge"], 10_000, "would get 10000 hosts"),
+    ],
+)
+def test_a_machine_is_told_what_it_lacks(
+    changes: dict[str, Any], networks: list[str], hosts: int, message: str
+) -> None:
+    assert list(system_lacks(INFO, ["bridge"], 6)) == []
+    (lack,) = system_lacks(INFO | changes, networks, hosts)
+    assert lack.is_fatal
+    assert lack.message.startswith(message)
+
+
+def test_hosts_share_the_machine_and_leave_some_memory() -> None:
+    assert host_limits(INFO, 4) == {"mem_limit": 2 * GIB, "nano_cpus": 4e9, "pids_limit": 8192}
+    assert host_limits(INFO, 32)["nano_cpus"] == 2e9
+    assert host_limits(INFO | {"NCPU": 1}, 4)["nano_cpus"] == 1e9
+    assert "nano_cpus" not in host_limits(INFO | {"CpuCfsQuota": False}, 4)
+
+
+def test_the_engine_of_the_scenario_chooses_the_release() -> None:
+    found = [release_for(engine) for engine in ("20.10", "20.10.7", "23", "27.5", "28", "29.1")]
+    assert found == ["bookworm", "bookworm", "trixie", "trixie", "forky", "forky"]
+    assert version_note("20.10", "20.10.24+dfsg1") == version_note("28", "28.5.2+dfsg3") == ""
+    assert "is 27, but" in version_note("27", "26.1.5+dfsg1")
+    assert "28.5.2" in version_note("28.1", "28.5.2")
+
+
+def test_hosts_are_dealt_out_and_published_only_across_machines() -> None:
+    a, b = machine_at("a", "ssh://a", "10.0.0.1"), machine_at("b", "ssh://b", "10.0.0.2")
+    plan = HostPlan((a, b), ("m1", "w1", "w2"), "bookworm")
+    assert plan.describe()[1:3] == [
+        "  a (ssh://a): m1 at 10.0.0.1:14801/udp, w2 at 10.0.0.1:14803/udp",
+        "  b (ssh://b): w1 at 10.0.0.2:14802/udp",
+    ]
+    assert "neither encrypted nor authenticated" in plan.describe()[-1]
+    assert "open the UDP ports 14801-14803" in plan.explain_cut("m1", "w1", passes_small=False)
+    assert "default bridge" in plan.explain_cut("m1", "w2", passes_small=False)
+    assert replace(plan, machines=(a,)).published("m1") is None
+
+
+def test_the_address_of_a_machine_is_one_that_it_has() -> None:
+    devices = {"10.0.0.1": "eth0", "10.9.0.1": "eth1", "172.17.0.1": "docker0"}
+    found = Addresses(devices, ["10.0.0.1"])
+    assert choose_address(machine_at("a", "tcp://10.9.0.1:2376"), found) == "10.9.0.1"
+    assert choose_address(machine_at("a", "ssh://me@10.0.0.1", "10.9.0.1"), found) == "10.9.0.1"
+    for url in ("unix:///a.sock", "tcp://127.0.0.1:2375", "ssh://203.0.113.5"):
+        assert choose_address(machine_at("a", url), found) == "10.0.0.1"
+    with pytest.raises(Unavailable, match=r"no address 10\.5\.5\.5; it has 10\.0\.0\.1, 10\.9"):
+        choose_address(machine_at("a", "unix:///a.sock", "10.5.5.5"), found)
+    with pytest.raises(Unavailable, match="--on a=ADDRESS"):
+        choose_address(machine_at("a", "unix:///a.sock"), Addresses(devices, []))
+    del devices["10.0.0.1"]
+    assert choose_address(machine_at("a", "unix:///a.sock"), Addresses(devices, [])) == "10.9.0.1"
+
+
+def test_only_old_images_of_the_same_release_are_superseded() -> None:
+    ages = {"bookworm-new": 30, "bookworm-old": 8, "bookworm-recent": 6, "trixie-old": 8}
+    listed = [
+        {"RepoTags": [f"simswarm-host:{tag}", "mine:1"], "Created": time.time() - days * 86400}
+        for tag, days in ages.items()
+    ]
+    removed: list[str] = []
+    client = SimpleNamespace(images=lambda name: listed, remove_image=removed.append)
+    image._remove_superseded(SimpleNamespace(client=client), "simswarm-host:bookworm-new")
+    assert removed == ["simswarm-host:bookworm-old"]
+
+
+def test_a_machine_without_a_registry_uses_the_newest_base_that_it_has(monkeypatch) -> None:
+    def pull(name: str) -> None:
+        raise APIError("no registry")
+
+    present = {"debian:bookworm", "debian:trixie-slim"}
+    monkeypatch.setattr(image, "has_image", lambda client, name: name in present)
+    machine = SimpleNamespace(client=SimpleNamespace(pull=pull), record=SimpleNamespace(name="a"))
+    assert image.available_release(machine, "forky", print) == "trixie"
+    assert image.available_release(machine, "bookworm", print) == "bookworm"
+    present.clear()
+    with pytest.raises(Unavailable, match="has no image debian:forky"):
+        image.available_release(machine, "forky", print)
+
+
+def test_only_the_first_interrupt_is_raised() -> None:
+    before = signal.getsignal(signal.SIGINT)
+    with one_interrupt():
+        with pytest.raises(KeyboardInterrupt):
+            signal.raise_signal(signal.SIGTERM)
+        signal.raise_signal(signal.SIGINT)
+    assert signal.getsignal(signal.SIGINT) is before

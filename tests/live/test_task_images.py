@@ -1,0 +1,277 @@
+"""The images of tasks in hosts: what they get, what is refused, and the records of containers."""
+
+from __future__ import annotations
+
+import sys
+from contextlib import nullcontext
+from unittest.mock import AsyncMock
+
+import pytest
+
+from simswarm.live.containers import Cast, image_names, known_services
+from simswarm.live.hosts.task_images import RealImage
+from simswarm.live.options import LiveOptions
+from simswarm.live.outlooks import Outlooks
+from simswarm.live.session import play_live
+from simswarm.live.supervisor.listens import EarlyListens
+from simswarm.live.supervisor.state import StateFolder
+from simswarm.live.support import check_live
+from simswarm.runner.runner import ScenarioRunner
+from simswarm.scenario.loading.load import load_scenario, read
+from simswarm.swarm.base.engine import ContainerConfig, HealthCheck
+from simswarm.swarm.base.errors import InvalidSpec, Unavailable
+from simswarm.swarm.base.time import SECOND
+from simswarm.worlds.live.guest import engine_api
+from simswarm.worlds.live.guest.images import Images, source_of
+from simswarm.worlds.live.guest.listening import listening_sockets
+from simswarm.worlds.live.guest.orders import Image, Service, UseImages
+from simswarm.worlds.live.guest.roles import life_of
+from simswarm.worlds.live.guest.stand_in_image import BUSYBOX, CHECK_INTERVAL, CHECK_TEST
+from simswarm.worlds.live.guest.watcher import task_of
+from simswarm.worlds.live.stand_in.role import Application, Callee
+from simswarm.worlds.live.traces import Observed
+from simswarm.worlds.sim.distributions import Fixed, Uniform
+from simswarm.worlds.sim.machine.images import CannotStart, ImageBehaviour, Missing, NeverHealthy
+
+DIGEST = "sha256:" + "ab" * 32
+SHOP = """
+simswarm: 1
+stack:
+  services:
+    web:
+      image: web:1
+      entrypoint: [./start.sh]
+      working_dir: /srv
+      environment: {API: "http://api:3000", DB: "postgres://db"}
+      ports: ["80:8080"]
+      healthcheck: {test: [CMD, curl, -f, localhost], interval: 1s}
+    api: {image: api, deploy: {labels: {traefik.http.services.a.loadbalancer.server.port: "9000"}}}
+    db: {image: db}
+applications: {api: {needs: {db: unhealthy}}}
+images: {spare: {}}
+x-live: {images: {"db:latest": mine/db}}
+events:
+  - {at: 1s, update: {service: web, image: "web:2"}}
+  - {at: 1s, docker: service create unnamed}
+"""
+
+
+def test_the_stand_in_gets_what_its_services_expect_of_it():
+    scenario = load_scenario(SHOP)
+    services = known_services(scenario)
+    names = [name.removesuffix(":latest") for name in image_names(scenario, services)]
+    assert names == ["web:1", "web:2", "api", "db", "unnamed", "spare"]
+    cast = Cast(scenario, services)
+    assert (cast.programs("web:2"), cast.programs("api")) == (("/bin/curl", "/srv/start.sh"), ())
+    assert [cast.check(name) for name in ("web:1", "api", "db")] == [
+        "never",
+        "always",
+        "if written",
+    ]
+    parts = {one.name: one.application for one in cast.services({"db": RealImage("x", (5432,))})}
+    assert (parts["web"].ports, parts["api"].ports) == ([80, 8080], [80, 3000, 9000])
+    assert [call.names for call in parts["web"].calls] == [("api",), ("db",)]
+    assert parts["web"].callees["api"] == Callee("api")
+    assert parts["web"].callees["db"] == Callee("db", 5432, is_real=True)
+
+
+def findings(text, options=None):
+    reading, wrong = read(text, {})
+    assert reading is not None, wrong
+    found = check_live(reading, options or LiveOptions(), lambda name: name == "mine/db")
+    return [(one.code, one.message) for one in found]
+
+
+def test_images_that_the_engine_lacks_are_named():
+    ((code, message),) = findings(SHOP)
+    assert code == "W404"
+    assert message.replace(":latest", "").startswith(
+        "a stand-in runs in place of api, spare, unnamed, web:1, web:2,"
+    )
+
+
+@pytest.mark.parametrize(
+    ("event", "code"),
+    [
+        ("container: {target: db.1, exit: 137}", None),
+        ("container: {target: db.1, exit: 1}", "E401"),
+        ("container: {target: db.1, unhealthy: true}", "E401"),
+        ("container: {target: api.1, exit: 1}", None),
+        ("container: {target: api.1, unhealthy: true}", None),
+        ("container: {target: web.1, unhealthy: true}", "W401"),
+        ("image: {db: {pull: missing, start: fail}}", None),
+        ("image: {db: {healthy: never}}", "E401"),
+        ("image: {api: {healthy: never}}", None),
+        ("image: {api: {pull: 9s}}", "W401"),
+    ],
+)
+def test_only_a_stand_in_can_be_told_what_to_do(event, code):
+    text = f"{SHOP}  - {{at: 2s, {event}}}\n"
+    assert [found for found, _ in findings(text)][1:] == [code] * bool(code)
+    assert "E401" in dict(findings(text, LiveOptions(engine="none")))
+
+
+@pytest.mark.parametrize(
+    ("image", "was_pulled", "source"),
+    [
+        (Image("a", ImageBehaviour()), False, "plain"),
+        (Image("a", ImageBehaviour(healthy=Fixed(1))), False, "checked"),
+        (Image("a", ImageBehaviour(healthy=Fixed(1)), check="never"), False, "plain"),
+        (Image("a", ImageBehaviour(pull=Missing()), "x:copy"), False, ""),
+        (Image("a", ImageBehaviour(pull=Missing()), "x:copy"), True, "copy"),
+        (Image("a", ImageBehaviour(start=CannotStart()), "x:copy"), True, "cannot-start"),
+    ],
+)
+def test_a_name_leads_to_the_image_that_behaves_as_written(image, was_pulled, source):
+    found = source_of(image, was_pulled=was_pulled).partition(":")[2]
+    assert (found.rpartition("-")[0] or found) == source
+
+
+def life(behaviour=None, *, is_job=False, commands=False, **config):
+    service = Service("web", Application([0], 1, 1), is_job, commands)
+    container = ContainerConfig("", "a", "t1", "web", 1, **config)
+    return life_of(container, behaviour or ImageBehaviour(), 5 * SECOND, service)
+
+
+@pytest.mark.parametrize(
+    ("error", "outcome"),
+    [(ConnectionRefusedError, nullcontext()), (ConnectionResetError, pytest.raises(Unavailable))],
+)
+def test_only_an_engine_that_is_down_may_get_its_images_later(error, outcome, run, monkeypatch):
+    monkeypatch.setattr(Images, "update_engine", AsyncMock(side_effect=error))
+    with outcome:
+        run(Images(None).use(UseImages(())))
+
+
+@pytest.mark.parametrize(
+    ("message", "outcome"),
+    [("invalid tag format", nullcontext()), ("no space left", pytest.raises(InvalidSpec))],
+)
+def test_only_an_invalid_name_may_stay_without_its_tag(message, outcome, run, monkeypatch):
+    monkeypatch.setattr(Images, "_load", AsyncMock())
+    monkeypatch.setattr(engine_api, "ask", AsyncMock(side_effect=InvalidSpec(message)))
+    with outcome:
+        run(Images(None).use(UseImages((Image("web:1", ImageBehaviour()),))))
+
+
+def test_a_life_has_the_defaults_of_the_simulation_and_its_own_draws():
+    plain = life(health=HealthCheck(("CMD", "curl"), SECOND))
+    assert plain[:6] == (5, 2, 2, "drop", 0, None)
+    assert not plain.probe_hold
+    extra = life(health=HealthCheck(CHECK_TEST, CHECK_INTERVAL, 3600 * SECOND))
+    assert (extra.healthy, extra.probe_hold) == (0, 30)
+    assert life(ImageBehaviour(healthy=NeverHealthy())).healthy is None
+    drawn = {life(ImageBehaviour(listen=Uniform(SECOND, 2 * SECOND))).listen for _ in range(9)}
+    assert 1 <= min(drawn) < max(drawn) <= 2
+    job = ImageBehaviour(job=Fixed(3 * SECOND))
+    assert (life(job).exit_after, life(job, is_job=True).exit_after) == (None, 3)
+
+
+def test_a_command_runs_only_if_the_simulation_would_interpret_it():
+    words = ("/bin/bash", "-c", "while true; do sleep 1; done")
+    assert life(args=words).command == ()
+    assert life(args=words, commands=True).command == (BUSYBOX, "sh", *words[1:])
+    assert life(args=("httpd", "-f"), commands=True).command == ()
+    assert life(commands=True).command == ()
+    assert life(health=HealthCheck(("CMD", "false")), commands=True).healthy is None
+
+
+@pytest.mark.parametrize(("middle", "slot"), [("12", 12), ("1" * 25, None)])
+def test_the_labels_of_dockers_containers_name_their_task(middle, slot):
+    names = {"task.id": "t1", "service.name": "a.b", "task.name": f"a.b.{middle}.t1"}
+    labels = {f"com.docker.swarm.{name}": value for name, value in names.items()}
+    assert task_of({**labels, "image": "x:1"}) == ContainerConfig("", "x:1", "t1", "a.b", slot)
+    assert task_of({"image": "x:1"}) is None
+
+
+@pytest.mark.skipif(sys.byteorder != "little", reason="the kernel's table has the machine's order")
+def test_only_sockets_that_others_can_reach_count_as_listening():
+    rows = [
+        ("0B00007F:A3F1", "0A"),
+        ("00000000:0050", "0A"),
+        ("0501000A:0050", "01"),
+        ("0" * 24 + "01000000:0050", "0A"),
+        ("0" * 16 + "FFFF00000100007F:0050", "0A"),
+        ("0" * 32 + ":0050", "0A"),
+    ]
+    lines = [f"0: {at} 0:0 {state} 0:0 0:0 0 0 0 {n}" for n, (at, state) in enumerate(rows)]
+    assert list(listening_sockets("\n".join(["head", *lines]))) == ["socket:[1]", "socket:[5]"]
+
+
+def test_a_container_listens_only_after_its_start():
+    listens = Observed(1, "engine.listen", (("task", "t1"),))
+    starts = Observed(2, "engine.container", (("task", "t1"), ("action", "start")))
+    early = EarlyListens()
+    found = [early.in_order(one) for one in (listens, starts, listens)]
+    assert found == [[], [starts, listens], [listens]]
+
+
+def test_a_proxy_that_polls_is_told_the_selected_tasks():
+    runner = ScenarioRunner(
+        load_scenario("""
+simswarm: 1
+begin: converged
+cluster: {managers: 1, workers: 0}
+stack:
+  services:
+    proxy: {image: a, ports: ["80:80"]}
+    blue: {image: a, deploy: {replicas: 2, labels: {live: "true"}}}
+    green: {image: a}
+applications: {proxy: {resolve: 1s}}
+traffic: [{to: labels.live==true, through: proxy, rate: 1/s}]
+""")
+    )
+    runner.form()
+    outlooks = Outlooks(runner.world, runner.simulation.view, runner.simulation.inferred)
+    outlook = outlooks.of("proxy", "m1")
+    assert outlook.selected == {"labels.live==true": ["blue"]}
+    assert [name for name, _ in outlook.tasks["labels.live==true"]] == ["blue", "blue"]
+    assert outlooks.of("blue", "m1").tasks is None
+
+
+ON_HOSTS = f"""
+simswarm: 1
+begin: converged
+until: 15s
+cluster: {{managers: 1, workers: 0, dispatcher_heartbeat: 60s}}
+images: {{"test/web:1": {{listen: 0s, healthy: 1s}}}}
+stack:
+  services:
+    web: {{image: "test/web:1", deploy: &once {{restart_policy: {{condition: none}}}}}}
+    db:
+      image: "test/db:1@{DIGEST}"
+      entrypoint: [./start.sh]
+      working_dir: /srv
+      user: "70"
+      read_only: true
+      init: true
+      healthcheck: {{test: pg_isready, interval: 1s, retries: 60}}
+      deploy: *once
+    own: {{image: "test/own:1", command: /bin/busybox httpd -f -p 8080, deploy: *once}}
+events:
+  - {{at: 0s, container: {{target: web.1, unhealthy: true}}}}
+  - {{at: 0s, container: {{target: db.1, exit: 3}}}}
+  - {{at: 0s, container: {{target: own.1, exit: 137}}}}
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.live
+@pytest.mark.parametrize("kind", ["simswarm", pytest.param("docker", marks=pytest.mark.soak)])
+def test_stand_ins_and_real_images_leave_the_records_of_a_simulation(
+    machine, images, tmp_path, kind
+):
+    scenario = load_scenario(f'{ON_HOSTS}x-live: {{images: {{"test/own:1": "{images["web"]}"}}}}')
+    run = play_live(scenario, StateFolder("images", tmp_path), LiveOptions(kind), print)
+    assert run.result["live"]["stand_ins"] == [f"test/db:1@{DIGEST}", "test/web:1"]
+
+    def lives(trace):
+        found = {}
+        for record in (one for one in trace if one.kind.startswith("engine.")):
+            # Engines differ in whether they stop a container that has ended.
+            if record.get("action") not in ("stop", "remove"):
+                fields = {name: value for name, value in record.fields if name != "task"}
+                found.setdefault(record.get("service"), []).append((record.kind, fields))
+        return found
+
+    assert lives(run.trace) == lives(ScenarioRunner(scenario).run().trace)

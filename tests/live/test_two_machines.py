@@ -1,0 +1,162 @@
+"""Hosts on two machines whose clocks are far apart (`two_machines.py`)."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from simswarm.cli.app import run as simswarm
+from simswarm.live.hosts.image import host_image
+from simswarm.live.hosts.machine import Machine
+from simswarm.live.hosts.plan import MachineRecord
+from tests.live.supervisors import Supervisor
+from tests.live.two_machines import Engine, two_machines
+
+pytestmark = [pytest.mark.live, pytest.mark.slow, pytest.mark.soak]
+Machines = tuple[Engine, Engine]
+SCENARIO = """
+simswarm: 1
+name: across
+stack:
+  services:
+    web: {image: shop/web:1, deploy: {replicas: 3, restart_policy: {delay: 1s}}}
+cluster: {managers: 1, workers: 2, raft: {tick: 200ms}, dispatcher_heartbeat: 2s, node: {boot: 0s}}
+begin: converged
+events:
+  - {id: cut, at: 1s, partition: [[m1, w2], [w1]], for: 12s}
+  - {id: crash, at: 30s, crash: w1}
+expect:
+  - {eventually: "nodes.w1.status == 'down'", after: cut, within: 12s}
+  - {eventually: "nodes.w1.status == 'ready'", after: cut + 12s, within: 17s}
+  - {eventually: "nodes.w1.status == 'down'", after: crash, within: 60s}
+  - {converged: {after: crash, within: 90s}}
+"""
+QUIET = "simswarm: 1\nname: quiet\ncluster: {managers: 1, workers: 1}\nuntil: 10m\n"
+NETWORK = r"""
+iptables-save | grep -v '^#' | sed 's/ \[.*//'
+nft list tables; ip -4 route | sed 's| linkdown||'; ss -Hlnu
+# The engine's own bridge gets another MAC address, and one of IPv6, with its first container.
+ip -brief link | cut -d' ' -f1; ip -brief -4 address
+"""
+
+
+@pytest.fixture(scope="module")
+def machines(machine: MachineRecord) -> Iterator[Machines]:
+    if os.geteuid():
+        pytest.skip("engines in namespaces need root")
+    with Machine(machine) as local:
+        image = host_image(local, "bookworm", print)
+    # Not pytest's own folder: the path of a socket must be short.
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        two_machines(Path(folder), image) as both,
+        pytest.MonkeyPatch.context() as patch,
+    ):
+        patch.setenv("DOCKER_CONFIG", folder)
+        yield both
+
+
+@pytest.fixture(autouse=True)
+def left_as_found(machines: Machines, tmp_path: Path, monkeypatch: Any) -> Iterator[None]:
+    def look() -> list[str]:
+        lists = (("ps", "-aq"), ("volume", "ls"), ("network", "ls"))
+        found = [engine.docker(*words) for engine in machines for words in lists]
+        found += [engine.shell(NETWORK) for engine in machines]
+        return "".join(found).splitlines()
+
+    monkeypatch.chdir(tmp_path)
+    Path("quiet.yaml").write_text(QUIET)
+    before = look()
+    yield
+    assert look() == before
+    assert not Path(".simswarm/live").exists()
+
+
+@pytest.mark.parametrize("swarm", ["simswarm", "docker"])
+def test_a_swarm_spans_two_machines(swarm: str, capsys: Any) -> None:
+    Path("across.yaml").write_text(SCENARIO)
+    words = ["across.yaml", "--on", "near,far", "--swarm", swarm, "--trace", "trace.ndjson"]
+    code = simswarm(["live", "run", *words, "--format", "json"])
+    printed = capsys.readouterr()
+    result = json.loads(printed.out)
+    assert [one["verdict"] for one in result["expectations"]] == ["pass"] * 4, printed
+    assert code == 0
+    assert "w1 at 198.18.7.2:14802/udp" in printed.err
+    assert result["live"]["machines"] == {"near": ["m1", "w2"], "far": ["w1"]}
+    assert 0 < result["live"]["clock_precision_seconds"] < 1
+    records = [json.loads(line) for line in Path("trace.ndjson").read_text().splitlines()]
+    assert {one["node"] for one in records if one["kind"] == "engine.container"} == {
+        "m1",
+        "w1",
+        "w2",
+    }
+
+
+@pytest.mark.parametrize(
+    ("rule", "message"),
+    [
+        ("", "open the UDP ports 14801-14802 between near and far"),
+        ("-m length --length 1400:9000", "only small packets get from m1 on near to w1 on far"),
+    ],
+)
+def test_a_firewall_between_machines_is_named(
+    machines: Machines, rule: str, message: str, capsys: Any
+) -> None:
+    rule = f"DOCKER-USER -i eth0 -p udp {rule} -j DROP"
+    machines[1].shell(f"iptables -I {rule}")
+    try:
+        assert simswarm(["live", "run", "quiet.yaml", "--on", "near,far"]) == 6
+    finally:
+        machines[1].shell(f"iptables -D {rule}")
+    assert message in " ".join(capsys.readouterr().err.split())
+
+
+def test_a_published_port_is_on_one_address_and_accepts_only_peers(machines: Machines) -> None:
+    near, far = machines
+    with Supervisor("quiet.yaml", "--on", f"near={near.address},far") as supervisor:
+        host = f"simswarm-{supervisor.wait_until_up()}-w1"
+        assert far.docker("port", host) == f"14789/udp -> {far.address}:14802\n"
+        rules = "add table inet test; add chain inet test c { type filter hook input priority 9; }"
+        far.docker("exec", host, "nft", f"{rules}; add rule inet test c udp sport 9999 counter")
+        near.shell("ip address add 198.18.7.9/24 dev eth0")
+        for source in ("198.18.7.9", near.address):
+            send = f"s.bind(('{source}', 9999)); s.sendto(b'x', ('{far.address}', 14802))"
+            near.shell(f'python3 -c "import socket; s = socket.socket(type=2); {send}"')
+        near.shell("ip address delete 198.18.7.9/24 dev eth0")
+        assert "packets 1 " in far.docker("exec", host, "nft", "list table inet test")
+
+
+def test_a_machine_that_goes_away_leaves_the_run_undecided(machines: Machines) -> None:
+    with Supervisor("quiet.yaml", "--on", "near,far") as supervisor:
+        supervisor.wait_until_up()
+        os.kill(machines[1].pid, signal.SIGSTOP)
+        try:
+            assert supervisor.wait() == 3
+        finally:
+            os.kill(machines[1].pid, signal.SIGCONT)
+    assert "host w1 has not answered" in supervisor.result["live"]["undecided"]
+    assert "may be left: far:" in supervisor.messages
+    assert simswarm(["live", "down"]) == 0
+
+
+def test_a_machine_with_a_service_is_refused(machines: Machines, capsys: Any) -> None:
+    engine = machines[0]
+    before = engine.docker("images", "-q")
+    engine.docker("swarm", "init", "--advertise-addr", engine.address, "--availability", "drain")
+    try:
+        engine.docker("service", "create", "--detach", "--no-resolve-image", "shop/web:1")
+        assert simswarm(["live", "run", "quiet.yaml", "--on", "far,near"]) == 6
+        assert "near is in a swarm with 1 service" in capsys.readouterr().err
+        assert simswarm(["live", "check", "quiet.yaml", "--on", "near"]) == 6
+        assert "near is in a swarm with 1 service" in capsys.readouterr().out
+        assert engine.docker("images", "-q") == before
+    finally:
+        engine.docker("swarm", "leave", "--force")
+        engine.docker("network", "prune", "--force")

@@ -1,0 +1,48 @@
+"""One short scenario in all three columns, judged by order and outcome."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from simswarm.cli.app import run
+from simswarm.runner.results.bundle import Bundle
+from tests.live.validate.fabricated import IMAGE, SCENARIO
+
+pytestmark = [pytest.mark.live, pytest.mark.slow]
+
+
+def milestones(path: str) -> list[str]:
+    """List the crash and its effects in the order of the trace."""
+    found = []
+    for record in Bundle(Path(path)):
+        match record:
+            case {"kind": "process.crash"}:
+                found.append("crash")
+            case {"kind": "node.state", "subject": "w2", "to": "down"} if found:
+                found.append("noticed")
+            case {"kind": "task.state", "assigned": "w1", "to": "running"} if found:
+                found.append("replaced")
+    return list(dict.fromkeys(found))
+
+
+def test_a_workers_crash_ends_alike_in_all_columns(machine, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    Path("crash.yaml").write_text(SCENARIO)
+    code = run(["validate", "crash.yaml", "--seeds", "1..20", "-j", "1", "--format", "json"])
+    answer = json.loads(capsys.readouterr().out)
+    # The seconds depend on the machine's load, and with them the answer.
+    assert code == {True: 0, False: 1, None: 3}[answer["predicted"]]
+    assert [one["name"] for one in answer["expectations"]] == ["noticed", "replaced", "moved"]
+    noticed, replaced, moved = answer["expectations"]
+    assert moved["predicted"] is True
+    for column in ("simulated", "live", "docker"):
+        assert [one[column]["verdict"] for one in answer["expectations"]] == ["pass"] * 3
+    for column in ("live", "docker"):
+        assert noticed[column]["measured"][0] < replaced[column]["measured"][0]
+        (path,) = answer["bundles"][column]
+        assert milestones(path) == ["crash", "noticed", "replaced"]
+    assert answer["stand_ins"] == [IMAGE]
+    assert list(Path(".simswarm").glob("live/*")) == []
+    assert run(["calibrate", "last", "--out", "measured.yaml"]) == 0
+    assert run(["live", "check", "measured.yaml"]) == 0

@@ -1,0 +1,145 @@
+"""Calibration finds the times that a run was given, and improves the prediction of other runs."""
+
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import simswarm
+from simswarm.cli.app import run
+from simswarm.live.validate.calibration import calibrate, calibrated_text
+from simswarm.live.validate.runs import simulate_here
+from simswarm.live.validate.spans import measure_spans
+from simswarm.live.validate.validation import judge, simulated_scenario
+from simswarm.scenario.grammar.durations import Fixed, Quantiles, Uniform, distribution
+from simswarm.scenario.loading.load import load_scenario, read, require_valid
+from simswarm.scenario.loading.write import lock
+from tests.live.validate.fabricated import IMAGE, OF_IMAGE, posing, saved
+
+UPDATE = f"""\
+simswarm: 1
+stack:
+  services:
+    web:
+      image: {IMAGE}
+      ports: ["80:80"]
+      healthcheck: {{test: [CMD, check], interval: 2s, retries: 9}}
+      deploy: {{replicas: 2, update_config: {{parallelism: 2}}}}
+cluster: {{managers: 1, workers: 1}}
+events:
+  - {{id: update, at: 15s, docker: service update --detach --force web}}
+  - {{at: 45s, crash: w1, for: 1s}}
+until: 60s
+expect: [{{update: {{service: web, state: completed, after: update}}}}]
+"""
+TRUE = {"create": "300ms", "start": "1500ms", "listen": "3s", "healthy": "7s", "stop": "1s"}
+SLOW: dict[str, Any] = {f"{OF_IMAGE}.{key}": value for key, value in TRUE.items()}
+SLOW["cluster.node.boot"] = "8s"
+
+
+def measured(path: Path, settings: dict[str, Any], **live: Any) -> dict[str, Any]:
+    real = saved(posing(settings=settings, text=UPDATE, **live), path / "a.swrun")
+    return {one.path: one.after for one in calibrate(load_scenario(UPDATE), [real]).changes}
+
+
+def limits(value: Any) -> tuple[int, int]:
+    match distribution(value):
+        case Fixed(span):
+            return span, span
+        case Uniform(low, high) | Quantiles(low, high):
+            return low, high
+
+
+def test_the_times_of_a_run_are_found_without_the_waits_of_swarm(tmp_path):
+    found = measured(tmp_path, SLOW)
+    for path, value in SLOW.items():
+        assert limits(found[path]) == pytest.approx(limits(value), abs=0.15e9), path
+
+
+def test_healthy_is_left_to_follow_listen_where_that_explains_it(tmp_path):
+    found = measured(tmp_path, {f"{OF_IMAGE}.listen": "5s"})
+    assert found[f"{OF_IMAGE}.listen"] == "5s"
+    assert f"{OF_IMAGE}.healthy" not in found
+
+
+def test_stops_that_need_sigkill_are_no_stop_time(tmp_path):
+    found = measured(tmp_path, {f"{OF_IMAGE}.sigterm": "ignore"})
+    assert found[f"{OF_IMAGE}.sigterm"] == "ignore"
+    assert f"{OF_IMAGE}.stop" not in found
+
+
+def test_the_times_that_a_stand_in_has_acted_out_are_not_measured(tmp_path):
+    keys = {path.rpartition(".")[2] for path in measured(tmp_path, SLOW, stand_ins=[IMAGE])}
+    assert keys == {"pull", "create", "start", "boot"}
+
+
+def test_a_boot_time_that_the_hosts_have_waited_for_is_not_measured(tmp_path):
+    text = UPDATE.replace("workers: 1", "workers: 1, node: {boot: 8s}")
+    changes = calibrate(
+        load_scenario(text), [saved(posing(text=text), tmp_path / "a.swrun")]
+    ).changes
+    assert {one.path.partition("[")[0] for one in changes} == {"images"}
+
+
+def test_a_lost_run_gives_nothing(tmp_path):
+    assert measured(tmp_path, SLOW, undecided="the stream ended") == {}
+
+
+def test_a_wait_behind_a_fault_is_no_time_of_a_container():
+    task = {"task": "t", "service": "web", "image": "x:1", "node": "w1"}
+    order = {"kind": "task.state", "assigned": "w1", "to": "assigned", "desired": "running"}
+    records = [
+        {"t": 1.0, **task, **order},
+        {"t": 9.0, "kind": "network.heal"},
+        {"t": 9.5, **task, "kind": "engine.container", "action": "create"},
+        {"t": 10.0, **task, "kind": "engine.container", "action": "start"},
+    ]
+    assert [(one.quantity, one.seconds) for one in measure_spans(records)] == [("start", 0.5)]
+
+
+def test_round_trips_become_the_latency_and_loss_of_one_way(tmp_path):
+    real = saved(posing(text=UPDATE), tmp_path / "a.swrun")
+    real = replace(real, round_trips=(0.002,) * 80 + (0.01,), lost_trips=19)
+    scenario = load_scenario(UPDATE, {"cluster.network": "wan"})
+    text = calibrated_text(scenario, calibrate(scenario, [real]).changes, "")
+    network = load_scenario(text).cluster.network
+    assert (network.latency, network.loss) == (Quantiles(1_000_000, 5_000_000), 100_000)
+
+
+@pytest.mark.slow
+def test_calibration_improves_the_score_of_a_run_that_it_has_not_seen(tmp_path):
+    scenario = load_scenario(UPDATE)
+    fitted = saved(posing(settings=SLOW, text=UPDATE), tmp_path / "a.swrun")
+    other = [saved(posing(settings=SLOW, text=UPDATE, seed=2000), tmp_path / "b.swrun")]
+    better = load_scenario(calibrated_text(scenario, calibrate(scenario, [fitted]).changes, ""))
+    before, after = (
+        judge(one, simulate_here(lock(one), range(1, 21)), other).to_json()
+        for one in (simulated_scenario(scenario, other), simulated_scenario(better, other))
+    )
+    assert (before["predicted"], after["predicted"]) == (False, True)
+    assert after["score"]["all"]["inside"] > before["score"]["all"]["inside"]
+    assert after["score"]["all"]["mean_error"] < before["score"]["all"]["mean_error"] / 10
+
+
+def test_the_copy_runs_elsewhere_and_holds_no_secret(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    Path("key").write_text("hunter2-key")
+    Path("stack.yml").write_text(
+        "services: {web: {image: 'x:1', secrets: [key], environment: ['A=${DB_PASSWORD}']}}\n"
+        "secrets: {key: {file: ./key}}\n"
+    )
+    Path("a.yaml").write_text("simswarm: 1\nstack: ./stack.yml\nenv: {DB_PASSWORD: hunter2}\n")
+    real = posing(text="a.yaml")
+    real.scenario = require_valid(*read("a.yaml", {}, keep_secrets=True)).scenario
+    real.save("a.swrun")
+    assert run(["calibrate", "a.swrun", "--out", "far/away.yaml"]) == 0
+    assert "too few" in capsys.readouterr().out
+    assert "hunter2" not in Path("far/away.yaml").read_text()
+    assert simswarm.run("far/away.yaml").result["services"]["web"]["running"] == 1
+
+
+def test_a_simulated_bundle_is_refused(tmp_path, capsys):
+    path = simswarm.run(UPDATE, until="1s").save(tmp_path / "a.swrun")
+    assert run(["calibrate", str(path)]) == 2
+    assert "this run is simulated" in capsys.readouterr().err

@@ -1,0 +1,164 @@
+"""The rules by which one expectation is predicted, missed or not judged."""
+
+from collections.abc import Sequence
+from typing import Any
+
+import pytest
+
+from simswarm.live.compare.history import History
+from simswarm.live.compare.tolerances import EXACT, LATENCY, TIMER, WORK, Tolerance
+from simswarm.live.validate.prediction import Prediction, measure_of, predictions
+from simswarm.live.validate.runs import Outcome, RealColumn, RealRun, Sample
+from simswarm.live.validate.validation import judge
+from simswarm.scenario.loading.load import load_scenario
+
+HEAD = "simswarm: 1\nstack: {services: {web: {image: 'x:1', ports: ['80:80']}}}\n"
+SCENARIO = load_scenario(HEAD + "expect: [{name: x, leader_elected: 25s}]")
+NOTHING = History("", (), (), (), (), (), frozenset(), 60.0)
+SEEDS = [Outcome("pass", 10 + number / 2) for number in range(21)]
+"""From 10 to 20 s."""
+NEVER = Outcome("fail", None, "no leader", waited=60.0)
+
+
+def sample(outcome: Outcome, **broken: str) -> Sample:
+    return Sample({"x": outcome}, broken, NOTHING, ())
+
+
+def real(outcome: Outcome, column: RealColumn = "live", **fields: Any) -> RealRun:
+    return RealRun(column, "", sample(outcome), {"live": {}}, **fields)
+
+
+def judged(*runs: RealRun, seeds: Sequence[Outcome] = SEEDS) -> Prediction:
+    (found,) = predictions(SCENARIO, [sample(one) for one in seeds], runs, {})
+    return found
+
+
+@pytest.mark.parametrize(
+    ("seconds", "predicted"), [(8.4, False), (8.5, True), (15, True), (23, True), (23.1, False)]
+)
+def test_a_time_is_predicted_up_to_the_stated_tolerance(seconds, predicted):
+    assert judged(real(Outcome("pass", seconds))).predicted is predicted
+
+
+def test_another_verdict_is_a_miss_even_within_the_tolerance():
+    found = judged(real(Outcome("fail", 21.0)))
+    assert found.predicted is False
+    assert found.reason == "live: it failed, which it does with no seed"
+
+
+def test_one_missed_run_among_predicted_ones_is_a_miss():
+    hit, miss = Outcome("pass", 15.0), Outcome("pass", 5.0)
+    assert judged(real(hit), real(hit, "docker"), real(miss, "docker")).predicted is False
+
+
+def test_an_expectation_that_one_column_cannot_observe_is_not_predicted():
+    hidden = real(Outcome("undecided", None, "not observable"), "docker")
+    found = judged(real(Outcome("pass", 15.0)), hidden)
+    assert (found.predicted, found.real["live"].predicted) == (None, True)
+    assert found.reason == "docker: not observable"
+    assert judged(real(Outcome("pass", 5.0)), hidden).predicted is False
+
+
+@pytest.mark.parametrize("seconds", [15.0, 5.0])
+def test_a_lost_run_is_no_evidence_either_way(seconds):
+    found = judged(real(Outcome("pass", seconds), lost="the stream ended"))
+    assert (found.predicted, found.real["live"].verdict) == (None, "undecided")
+    assert "the stream ended" in found.reason
+
+
+def test_a_miss_is_no_evidence_after_a_fault_of_the_machine():
+    late = Outcome("pass", 24.0, at=44.0)
+    assert judged(real(late, faults=((30.0, "stalled"),))).predicted is None
+    assert judged(real(late, faults=((50.0, "stalled"),))).predicted is False
+
+
+def test_a_fault_of_the_machine_does_not_excuse_a_run_that_was_too_fast():
+    early = Outcome("pass", 5.0, at=25.0)
+    assert judged(real(early, faults=((3.0, "stalled"),))).predicted is False
+
+
+def test_an_excused_miss_keeps_other_expectations_from_deciding_the_scenario():
+    scenario = load_scenario(
+        HEAD + "expect: [{name: x, leader_elected: 25s}, {name: y, converged: 25s}]"
+    )
+
+    def both(outcome: Outcome) -> Sample:
+        return Sample({"x": outcome, "y": Outcome("pass", 1.0)}, {}, NOTHING, ())
+
+    def stalled(seconds: float) -> RealRun:
+        faults = ((3.0, "stalled"),)
+        return RealRun("live", "", both(Outcome("pass", seconds)), {"live": {}}, faults=faults)
+
+    samples = [both(one) for one in SEEDS]
+    assert judge(scenario, samples, [stalled(24.0)]).predicted is None
+    assert judge(scenario, samples, [stalled(24.0), stalled(15.0)]).predicted is True
+
+
+def test_a_miss_needs_enough_seeds():
+    assert judged(real(Outcome("pass", 24.0)), seeds=SEEDS[:5]).predicted is None
+
+
+def test_nothing_is_predicted_without_a_decided_seed_or_without_a_real_run():
+    assert judged(real(Outcome("pass", 15.0)), seeds=[Outcome("undecided")] * 20).predicted is None
+    assert judged().predicted is None
+
+
+def test_a_column_that_did_not_start_leaves_the_expectation_open():
+    samples, runs = [sample(one) for one in SEEDS], [real(Outcome("pass", 15.0))]
+    assert judge(SCENARIO, samples, runs).predicted is True
+    assert judge(SCENARIO, samples, runs, {"docker": "no swarm"}).predicted is None
+
+
+def test_a_rare_verdict_is_predicted_once_but_not_in_every_run():
+    seeds, late = [*SEEDS, Outcome("fail", 26.0)], real(Outcome("fail", 26.0))
+    assert judged(late, seeds=seeds).simulated.verdict == "mixed"
+    assert judged(late, seeds=seeds).predicted is True
+    assert judged(late, late, late, seeds=seeds).predicted is False
+
+
+def test_a_time_that_never_came_agrees_only_with_one_after_the_end_of_the_run():
+    def failed_after(seconds: float) -> list[Outcome]:
+        return [Outcome("fail", seconds)] * 20
+
+    assert judged(real(NEVER), seeds=[NEVER] * 20).predicted is True
+    assert judged(real(NEVER), seeds=failed_after(30)).predicted is False
+    assert judged(real(NEVER), seeds=failed_after(70)).predicted is True
+    assert judged(real(Outcome("fail", 30.0)), seeds=[NEVER] * 20).predicted is False
+    assert judged(real(Outcome("fail", 70.0)), seeds=[NEVER] * 20).predicted is True
+
+
+def test_a_pass_without_an_election_is_a_miss_if_every_seed_has_one():
+    assert judged(real(Outcome("pass", None, "no election was needed"))).predicted is False
+
+
+def test_an_invariant_that_only_a_real_run_breaks_is_a_miss():
+    hit = Outcome("pass", 15.0)
+    run = RealRun("live", "", sample(hit, leaders="two in term 3"), {"live": {}})
+    found = judge(SCENARIO, [sample(one) for one in SEEDS], [run])
+    assert (found.expectations[0].predicted, found.predicted) == (True, False)
+    assert "two in term 3" in found.differences[0].text
+
+
+def test_a_stack_that_only_a_real_swarm_refuses_is_a_miss():
+    outcomes = {"x": Outcome("pass", 15.0), "deployed": Outcome("fail", None, "refused")}
+    run = RealRun("docker", "", Sample(outcomes, {}, NOTHING, ()), {"live": {}})
+    found = predictions(SCENARIO, [sample(one) for one in SEEDS], [run], {})
+    assert [(one.name, one.predicted) for one in found] == [("x", True), ("deployed", False)]
+
+
+@pytest.mark.parametrize(
+    ("expectation", "unit", "tolerance"),
+    [
+        ("leader_elected: 25s", "s", TIMER),
+        ("running: {service: web, exactly: 1, within: 9s}", "s", WORK),
+        ("running: {service: web, exactly: 1}", "", EXACT),
+        ("availability: {service: web, max_downtime: 1s}", "s", WORK),
+        ("availability: {service: web, max_downtime: 1s, min: 50%}", "%", EXACT),
+        ("availability: {service: web, failed_requests: 3}", "requests", Tolerance(10, 20, 0.1)),
+        ("availability: {service: web, failed_requests: 1%}", "%", Tolerance(1, 2, 0.1)),
+        ("availability: {service: web, failed_requests: 3, latency: {p50: 1s}}", "s", LATENCY),
+    ],
+)
+def test_each_kind_of_value_has_its_unit_and_tolerance(expectation, unit, tolerance):
+    scenario = load_scenario(f"{HEAD}traffic: [{{to: web, rate: 20/s}}]\nexpect: [{expectation}]")
+    assert measure_of(scenario.expect[0].check, scenario, 50.0) == (unit, tolerance)

@@ -1,0 +1,311 @@
+"""`validate` and `compare` on runs that pose as real ones: they say yes, and they can say no."""
+
+import json
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from simswarm.cli import validate as command
+from simswarm.cli.app import run
+from simswarm.files.problems import Problem
+from simswarm.live import session
+from simswarm.live.compare.scenarios import compare_scenarios
+from simswarm.live.validate.runs import (
+    RealRun,
+    read_real_run,
+    simulate_here,
+)
+from simswarm.live.validate.validation import Validation, judge, simulated_scenario
+from simswarm.runner.results.bundle import Bundle
+from simswarm.scenario.grammar.durations import Fixed
+from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.loading.write import lock
+from simswarm.swarm.base.errors import Unavailable
+from tests.cli.test_edited_bundles import edit_bundle
+from tests.live.validate.fabricated import IMAGE, OF_IMAGE, SCENARIO, posing, saved
+
+LEADER = """\
+simswarm: 1
+cluster: {managers: 3, workers: 0}
+events: [{id: crash, at: 1s, crash: leader}]
+until: 60s
+expect: [{at_end: time > 1}]
+"""
+LOOSE = SCENARIO.partition("expect:")[0] + "until: 25s\nexpect: [{at_end: time > 1}]\n"
+FEW = ("--seeds", "1..3", "-j", "1")
+
+
+def validated(runs: list[RealRun], text: str = SCENARIO, **planted: Any) -> Validation:
+    scenario = simulated_scenario(load_scenario(text, planted), runs)
+    return judge(scenario, simulate_here(lock(scenario), range(1, 21)), runs)
+
+
+@pytest.fixture
+def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "crash.yaml").write_text(SCENARIO)
+    return tmp_path
+
+
+@pytest.fixture
+def played(here: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """Replace the real runs, and list the names of their state folders."""
+    names: list[str] = []
+
+    def play_live(scenario, folder, options, say, progress):
+        names.append(folder.name)
+        return posing(options.kind)
+
+    monkeypatch.setattr(session, "play_live", play_live)
+    monkeypatch.setattr(command, "check_before_run", lambda file, *_: (load_scenario(file), []))
+    return names
+
+
+def answer(capsys: pytest.CaptureFixture[str], code: int, *words: str) -> Any:
+    assert run(["validate", "crash.yaml", "--format", "json", *FEW, *words]) == code
+    return json.loads(capsys.readouterr().out)
+
+
+def test_the_simulation_gets_the_conditions_of_the_real_run(here):
+    real = saved(posing(engine_version="26.1.5+dfsg1"), here / "a.swrun")
+    written: dict[str, Any] = {"images": {"gone:1": {"pull": "missing"}}}
+    written |= {"events": [{"id": "crash", "at": "1s", "image": {IMAGE: {"pull": "9s"}}}]}
+    scenario = simulated_scenario(load_scenario(SCENARIO, written), [real])
+    assert (scenario.cluster.gossip, scenario.cluster.engine) == (True, "26.1.5+dfsg1")
+    assert (scenario.image(IMAGE).pull, scenario.image("gone:1").pull) == (Fixed(0), "missing")
+    assert "pull: 9s" not in lock(scenario)
+
+
+def test_all_seeds_have_the_random_faults_of_the_real_run(here):
+    text = SCENARIO + "nemesis: {between: 5s..9s, every: 1s, for: 1s, pick: pause}\n"
+    real = posing(text=text)
+    scenario = simulated_scenario(load_scenario(text), [saved(real, here / "a.swrun")])
+    drawn = [one.model_dump(exclude_none=True) for one in scenario.drawn_events]
+    assert drawn == real.result["nemesis"]["events"] != []
+
+
+@pytest.mark.slow
+def test_a_wrong_heartbeat_is_not_predicted(here):
+    runs = [saved(posing(), here / "a.swrun")]
+    assert validated(runs).predicted is True
+    found = validated(runs, **{"cluster.dispatcher_heartbeat": "4s"})
+    assert [one.predicted for one in found.expectations] == [False, False, True]
+    assert "dispatcher_heartbeat" in found.reasons[0]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("text", "path", "value", "timer"),
+    [
+        (LOOSE, "stack.services.web.deploy.restart_policy.delay", "4s", "restart delay"),
+        (LOOSE, "cluster.dispatcher_heartbeat", "4s", "heartbeat"),
+        (LOOSE, "cluster.dispatcher_heartbeat", "500ms", "heartbeat"),
+        (LEADER, "cluster.raft.election_tick", 20, "election timeout"),
+    ],
+    ids=["restart delay", "long heartbeat", "short heartbeat", "election timeout"],
+)
+def test_loose_expectations_do_not_hide_a_wrong_timer(here, text, path, value, timer):
+    found = validated([saved(posing(text=text), here / "a.swrun")], text, **{path: value})
+    assert (found.expectations[0].predicted, found.predicted) == (True, False)
+    assert timer in found.differences[0].timer
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("heartbeat", "faults", "doubt"),
+    [
+        ("500ms", ((24.0, "a stall"),), "the machine disturbed the run"),
+        ("1m", (), "no seed had this wait"),
+    ],
+    ids=["disturbed", "never simulated"],
+)
+def test_a_missed_timer_that_does_not_decide_leaves_a_doubt(here, heartbeat, faults, doubt):
+    real = replace(saved(posing(text=LOOSE), here / "a.swrun"), faults=faults)
+    found = validated([real], LOOSE, **{"cluster.dispatcher_heartbeat": heartbeat})
+    assert (found.expectations[0].predicted, found.predicted) == (True, None)
+    assert found.differences[0].doubt == doubt
+
+
+@pytest.mark.slow
+def test_a_slow_start_in_docker_alone_is_named_as_the_reason(here):
+    slow = posing("docker", {f"{OF_IMAGE}.start": "8s"})
+    slow.result["warnings"] += ["Docker's Raft keeps its own 'tick'", "something else"]
+    found = validated([saved(posing(), here / "a.swrun"), saved(slow, here / "b.swrun")])
+    assert [one.predicted for one in found.expectations] == [True, False, True]
+    assert found.reasons[0].endswith("as it is written: Docker's Raft keeps its own 'tick'")
+    assert found.reasons[1].startswith("starting a container took 8.0 s in Docker, simulated 0.5 s")
+    assert "simswarm's model of Swarm differs" in found.reasons[-1]
+
+
+@pytest.mark.slow
+def test_an_overloaded_machine_is_the_first_reason_for_a_miss(here):
+    path = posing(settings={f"{OF_IMAGE}.start": "8s"}).save("a.swrun", load=3.5)
+    found = validated([read_real_run(Bundle(path))])
+    assert found.reasons[0].startswith("the machine was overloaded (a load of 3.5 per CPU)")
+
+
+@pytest.mark.slow
+def test_the_command_answers_with_three_columns(played, capsys):
+    found = answer(capsys, 0, "--runs", "2")
+    assert len(set(played)) == 4
+    assert [len(found["bundles"][column]) for column in ("live", "docker")] == [2, 2]
+    noticed = found["expectations"][0]
+    assert noticed["simulated"]["low"] < noticed["simulated"]["high"]
+    assert (len(noticed["docker"]["measured"]), noticed["docker"]["verdict"]) == (2, "pass")
+    assert (
+        run(["view", found["simulated_bundle"], found["bundles"]["live"][0], "--save", "a.html"])
+        == 0
+    )
+    capsys.readouterr()
+    assert run(["calibrate", "last", "--format", "json"]) == 0
+    assert len(json.loads(capsys.readouterr().out)["bundles"]) == 4
+
+
+@pytest.mark.slow
+def test_a_refused_column_is_left_out(played, capsys, monkeypatch):
+    def check(file, settings, options):
+        refusal = Problem("E401", "it can't", file, 1, 1)
+        return load_scenario(file), [refusal] if options.kind == "docker" else []
+
+    monkeypatch.setattr(command, "check_before_run", check)
+    found = answer(capsys, 0)
+    assert (found["refused"], found["bundles"]["docker"]) == ({"docker": "it can't"}, [])
+    assert run(["validate", "crash.yaml", "--columns", "simulated,docker"]) == 6
+
+
+def test_it_is_refused_if_no_swarm_starts(played, capsys, monkeypatch):
+    def refuse(*arguments, progress):
+        raise Unavailable("no engine")
+
+    monkeypatch.setattr(session, "play_live", refuse)
+    assert run(["validate", "crash.yaml"]) == 6
+    assert "refused: no engine" in capsys.readouterr().err
+
+
+def test_ctrl_c_reports_the_finished_runs_and_no_verdict(played, capsys, monkeypatch):
+    def play_live(scenario, folder, options, say, progress):
+        if options.kind == "docker":
+            raise KeyboardInterrupt
+        return posing()
+
+    monkeypatch.setattr(session, "play_live", play_live)
+    found = answer(capsys, 130)
+    assert (found["predicted"], found["expectations"][0]["live"]["verdict"]) == (None, "pass")
+
+
+@pytest.mark.slow
+def test_a_scenario_without_expectations_is_undecided(here, capsys):
+    text = SCENARIO.partition("expect:")[0]
+    (here / "crash.yaml").write_text(text)
+    posing(text=text).save("a.swrun")
+    assert run(["validate", "crash.yaml", "--bundle", "a.swrun", *FEW]) == 3
+    assert "UNDECIDED  the scenario has no expectations" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [("crash: w2", "crash: w1"), ("running == 2,", "running == 1,"), ("w2}", "w2, for: 50s}")],
+)
+def test_a_bundle_with_other_targets_or_times_is_refused(here, capsys, old, new):
+    posing(text=SCENARIO.replace(old, new)).save("a.swrun")
+    assert run(["validate", "crash.yaml", "--bundle", "a.swrun"]) == 2
+    assert "other events" in capsys.readouterr().err
+
+
+def test_a_bundle_may_have_the_node_that_was_drawn_for_a_random_one(here):
+    drawing = load_scenario(SCENARIO.replace("crash: w2", "crash: random(workers)"))
+    real = posing()
+    assert compare_scenarios(Bundle(real.save("a.swrun")), drawing) == ([], [])
+    real.scenario = drawing
+    assert compare_scenarios(Bundle(real.save("b.swrun")), load_scenario(SCENARIO)).settings
+
+
+@pytest.fixture(scope="module")
+def real_bundle(tmp_path_factory) -> Bundle:
+    return Bundle(posing(stand_ins=[IMAGE]).save(tmp_path_factory.mktemp("real") / "real.swrun"))
+
+
+@pytest.mark.parametrize(
+    ("path", "value", "is_other_run"),
+    [
+        ("stack.services.web.image", "other:2", True),
+        ("cluster.workers", 5, True),
+        ("cluster.network", "wan", True),
+        ("events[0].crash", {"target": "w2", "lose": "disk"}, True),
+        ("until", "90s", True),
+        (f"{OF_IMAGE}.pull", "missing", True),
+        (f"{OF_IMAGE}.listen", "9s", True),
+        (f"{OF_IMAGE}.start", "1s..2s", False),
+        ("cluster.network.latency", {"p50": "90us", "p99": "5ms"}, False),
+        ("name", "renamed", False),
+        ("seed", 7, False),
+    ],
+)
+def test_only_names_and_estimates_may_differ_from_a_run(real_bundle, path, value, is_other_run):
+    changes = compare_scenarios(real_bundle, load_scenario(SCENARIO, {path: value}))
+    assert bool(changes.settings) == is_other_run
+
+
+@pytest.mark.slow
+def test_a_run_of_another_scenario_confirms_nothing(here, real_bundle, capsys):
+    real = str(real_bundle.path)
+    posing(text=SCENARIO.replace("workers: 2", "workers: 2, task_history: 4")).save("a.swrun")
+    assert answer(capsys, 0, "--bundle", real)["other_settings"] == []
+    for code, words in (
+        (3, ["validate", "crash.yaml", "--bundle", "a.swrun", *FEW]),
+        (3, ["compare", "a.swrun", "crash.yaml", *FEW]),
+        (2, ["calibrate", real, "a.swrun"]),
+    ):
+        assert run(words) == code
+        assert "cluster.task_history: 4 in a.swrun, 5 in " in "".join(capsys.readouterr())
+
+
+@pytest.mark.parametrize(
+    "command", ["validate crash.yaml --bundle {}", "compare {} crash.yaml", "calibrate {}"]
+)
+@pytest.mark.parametrize(
+    ("part", "old", "new"),
+    [("result.json", b'"pass"', b'"fail"'), ("meta.json", b"checksums", b"removed")],
+)
+def test_an_edited_real_run_is_refused(here, real_bundle, capsys, command, part, old, new):
+    edited = edit_bundle(real_bundle.path, part, lambda data: data.replace(old, new))
+    assert run(command.format(edited).split()) == 2
+    assert "can't be used as evidence" in capsys.readouterr().err
+
+
+def test_a_bundle_with_other_expectations_is_refused(here, capsys):
+    posing(text=LOOSE).save("a.swrun")
+    assert run(["validate", "crash.yaml", "--bundle", "a.swrun"]) == 2
+    assert "other expectations" in capsys.readouterr().err
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("other", "code", "words"),
+    [
+        ("crash.yaml", 0, "simulated "),
+        ("same.swrun", 0, "docker "),
+        ("late.swrun", 1, "docker "),
+    ],
+)
+def test_compare_judges_the_times_of_real_runs(here, capsys, other, code, words):
+    delay = "stack.services.web.deploy.restart_policy.delay"
+    posing(settings={delay: "2300ms"}).save("live.swrun")
+    posing("docker").save("same.swrun")
+    posing("docker", {delay: "5s"}).save("late.swrun")
+    assert run(["compare", "live.swrun", other, "--seeds", "1..20", "-j", "1"]) == code
+    lines = capsys.readouterr().out.splitlines()
+    (waited,) = (line for line in lines if "replacement had to wait" in line)
+    assert f"live 2.3   {words}" in waited
+    assert lines[-1].startswith("DIFFERENT" if code else "SAME")
+
+
+@pytest.mark.slow
+def test_compare_does_not_say_same_without_judging_times_or_after_a_lost_run(here, capsys):
+    posing().save("live.swrun")
+    posing("docker", undecided="the stream ended").save("lost.swrun")
+    assert run(["compare", "live.swrun", "crash.yaml", *FEW]) == 0
+    assert "TIMES NOT JUDGED" in capsys.readouterr().out
+    assert run(["compare", "lost.swrun", "live.swrun", *FEW]) == 3

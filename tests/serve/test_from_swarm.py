@@ -1,0 +1,109 @@
+"""`init --from-swarm` on the answers of a real engine 20.10.24, less tokens and certificates."""
+
+import json
+from copy import deepcopy
+from pathlib import Path
+
+import pytest
+import yaml
+
+import simswarm
+from simswarm.live.from_swarm.snapshot import Snapshot, read_swarm
+from simswarm.live.from_swarm.swarm_copy import SwarmCopy
+from simswarm.runner.runner import ScenarioRunner
+from simswarm.scenario.loading.load import load_scenario
+from tests.serve.served import served
+
+
+@pytest.fixture
+def folder(tmp_path):
+    """A copy of the recorded swarm, with its manager active and a worker in another subnet."""
+    snapshot = Snapshot(**json.loads(Path(__file__).with_name("real-swarm.json").read_text()))
+    snapshot.nodes[0]["Spec"]["Availability"] = "active"
+    worker = deepcopy(snapshot.nodes[0]) | {"ID": "other", "ManagerStatus": {}}
+    worker["Spec"]["Role"], worker["Status"]["Addr"] = "worker", "192.0.2.1"
+    worker["Description"]["Hostname"] = "other"
+    snapshot.nodes.append(worker)
+    for service in snapshot.services:
+        if service["Spec"]["Name"] == "ip":
+            service["Spec"]["Mode"] = {"Global": {}}
+    for name, content in SwarmCopy(snapshot, with_env=True, with_configs=False).files().items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_bytes(content)
+    return tmp_path
+
+
+def test_constraints_select_the_same_nodes_and_all_network_drivers_work(folder):
+    services = simswarm.run(folder / "scenario.yaml").result["services"]
+    assert [task["node"] for task in services["ip"]["tasks"]] == ["m1"]
+    expected = {"gone": 0, "mac": 1, "brs": 1, "bridged": 1, "hostnet": 2, "full": 3}
+    assert {name: services[name]["running"] for name in expected} == expected
+
+
+@pytest.mark.parametrize(("pool", "is_kept"), [("10.0.0.0/8", False), ("10.40.0.0/16", True)])
+def test_a_subnet_is_kept_unless_it_is_from_the_pool(pool, is_kept):
+    snapshot = Snapshot(**json.loads(Path(__file__).with_name("real-swarm.json").read_text()))
+    snapshot.swarm.update(DefaultAddrPool=[pool], SubnetSize=24)
+    back = next(network for network in snapshot.networks if network["Name"] == "back")
+    back["IPAM"]["Config"] = [{"Subnet": "10.0.5.0/24"}]
+    files = SwarmCopy(snapshot, with_env=False, with_configs=False).files()
+    assert (b"10.0.5.0/24" in files["stack.yml"]) == is_kept
+
+
+def test_yaml_1_1_reads_the_same_words(folder):
+    service = yaml.safe_load((folder / "stack.yml").read_text())["services"]["full"]
+    assert service["command"][2] == service["environment"]["Y"] == "yes"
+    assert service["deploy"]["labels"]["on"] == "off"
+
+
+@pytest.mark.slow
+def test_a_served_copy_has_the_same_arguments_and_volume_names(folder):
+    with served(folder / "scenario.yaml") as server:
+        server.advance("30s")
+        container = server.get("/services/full")["Spec"]["TaskTemplate"]["ContainerSpec"]
+    assert container["Args"] == ["redis", "--appendonly", "yes", "$A"]
+    assert "v-{{.Task.Slot}}" in [mount.get("Source") for mount in container["Mounts"]]
+
+
+@pytest.mark.slow
+def test_only_a_changed_value_restarts_tasks_and_all_keep_their_nodes(tmp_path, monkeypatch):
+    stack = "services: {a: {image: 'a:1', environment: {V: %s}, deploy: {replicas: 2}}}"
+    (tmp_path / "old.yml").write_text(stack % "one")
+    (tmp_path / "new.yml").write_text(stack % "two")
+    head = "simswarm: 1\ncluster: {managers: 1, workers: 3}\nseed: 7\n"
+    events = "events: [{at: 0s, crash: w1}, {at: 0s, drain: w2}, {at: 30s, deploy: {s: old.yml}}]"
+    (tmp_path / "real.yaml").write_text(head + events)
+    with served(tmp_path / "real.yaml") as server:
+        server.advance("45s")
+        monkeypatch.setenv("DOCKER_HOST", server.host())
+        snapshot = read_swarm(None)
+    for name, content in SwarmCopy(snapshot, with_env=False, with_configs=False).files().items():
+        (tmp_path / name).write_bytes(content)
+    hosts = {node["ID"]: node["Description"]["Hostname"] for node in snapshot.nodes}
+
+    def deployed(file):
+        events = [{"at": "1s", "docker": f"stack deploy -c {file} s"}]
+        scenario = load_scenario(tmp_path / "scenario.yaml", {"events": events})
+        runner = ScenarioRunner(scenario)
+        assert runner.run().verdict == "pass"
+        known = runner.simulation.view.committed
+        assert known.node_named("w1").is_down
+        assert known.node_named("w2").node.spec.availability.name == "DRAIN"
+        tasks = known.services_by_name["s_a"].tasks.values()
+        return sorted((task.slot, known.node_name(task.node_id)) for task in tasks)
+
+    assert deployed("old.yml") == sorted((t["Slot"], hosts[t["NodeID"]]) for t in snapshot.tasks)
+    assert len(deployed("new.yml")) == 4
+
+
+@pytest.mark.parametrize(("step", "verdict"), [("start", "pass"), ("create", "fail")])
+def test_a_new_image_is_guessed_to_mend_a_start_but_not_a_rejection(step, verdict):
+    done = simswarm.run(f"""simswarm: 1
+cluster: {{managers: 1, workers: 0}}
+stack: {{services: {{a: {{image: 'a:1'}}}}}}
+copy: {{services: {{a: {{tasks: [], {step}: fail}}}}}}
+events: [{{at: 10s, update: {{service: a, image: 'a:2'}}}}]
+expect: [{{at_end: services.a.running == 1}}]
+until: 40s""")
+    assert done.verdict == verdict
+    assert any("only guesses" in note for note in done.result["warnings"]) == (step == "start")

@@ -1,0 +1,145 @@
+"""A recorded swarm can be repeated as a scenario; the texts are short and can be read back."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+import simswarm
+from simswarm.docker.client import UsageError
+from simswarm.files.yamltext import Document
+from simswarm.runner.cluster import NotConverged
+from simswarm.scenario.loading.write import as_file, flow
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.testing import RecordedCluster
+
+STACK = Path(__file__).resolve().parents[2] / "scenarios/teaching/docker-stack.yml"
+
+
+def busy(swarm):
+    swarm.docker("service create --name web --replicas 3 nginx")
+    swarm.advance(until="converged")
+    swarm.crash("leader")
+    swarm.advance(3)
+    swarm.pause("random(workers)")
+    swarm.partition(["m2"], ["m3", "w1"])
+    swarm.advance("5s")
+    swarm.heal()
+    swarm.advance(30)
+    swarm.resume("all")
+    swarm.restart("all")
+    swarm.docker("service scale web=5")
+    swarm.act(link={"from": "m1", "to": "w1", "loss": "30%"})
+    swarm.drain("w1")
+    swarm.advance(until="converged")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(5))
+def test_the_scenario_of_a_recorded_swarm_reaches_the_same_state(seed):
+    swarm = RecordedCluster(managers=3, workers=2, seed=seed)
+    busy(swarm)
+    run, same = swarm.replay(swarm.scenario())
+    assert same
+    assert run.verdict == "pass"
+    assert run.result["services"] == swarm.services
+
+
+def test_settings_and_stacks_are_in_it(tmp_path):
+    swarm = RecordedCluster(
+        managers=1,
+        workers=2,
+        seed=3,
+        network="wan",
+        stack=str(STACK),
+        images={"nginx:1": {"start": "2s"}},
+        zones=["a", "b"],
+    )
+    swarm.advance(10)
+    text = swarm.scenario(beside=tmp_path)
+    (tmp_path / "steered.yaml").write_text(text)
+    assert (
+        simswarm.run(tmp_path / "steered.yaml").result["services"].keys() == swarm.services.keys()
+    )
+    inline = RecordedCluster(1, 1, stack={"services": {"web": {"image": "nginx:1"}}})
+    inline.advance(10)
+    assert inline.replay(inline.scenario())[1]
+
+
+def test_time_passes_in_milliseconds_and_events_have_microseconds_of_their_own():
+    swarm = RecordedCluster(managers=1, workers=1)
+    swarm.advance(1.0004)
+    swarm.crash("w1")
+    swarm.restart("w1")
+    swarm.advance(until=5)
+    assert swarm.now == 5
+    swarm.advance(0.0001)
+    swarm.crash("w1")
+    swarm.advance(1)
+    assert swarm.now == 6.001
+    assert [event["at"] for event in swarm.events] == ["1s1us", "1s2us", "5s1ms3us"]
+
+
+def test_events_never_coincide_with_effects_of_others():
+    swarm = RecordedCluster(managers=3, workers=2, seed=367)
+    swarm.drain("w1")
+    swarm.partition("m3")
+    swarm.act(drain="m3")
+    swarm.advance(until=15)
+    swarm.heal()
+    swarm.crash("m3", lose="nothing")
+    swarm.partition("m3")
+    swarm.advance(until=20)
+    swarm.heal()
+    swarm.restart("m3")
+    swarm.advance(60)
+    assert swarm.replay(swarm.scenario())[1]
+
+
+def test_a_refused_action_is_not_recorded():
+    swarm = RecordedCluster(managers=1, workers=1)
+    with pytest.raises(InvalidSpec):
+        swarm.act(crash={"target": "m1", "lose": "courage"})
+    with pytest.raises(UsageError):
+        swarm.docker("service creat")
+    assert swarm.events == []
+    swarm.crash("random(workers)")
+    swarm.advance(5)
+    assert swarm.replay(swarm.scenario())[1]
+
+
+def test_waiting_has_a_time_limit():
+    swarm = RecordedCluster(managers=1, workers=0)
+    swarm.docker("service create --name web --constraint node.labels.disk==ssd nginx")
+    with pytest.raises(NotConverged):
+        swarm.advance("30s", until="converged")
+    idle = RecordedCluster(managers=3, workers=0)
+    idle.crash(["m2", "m3"])
+    with pytest.raises(NotConverged):
+        idle.advance("30s", until="converged")
+    assert 30 <= idle.now <= 30.001
+
+
+VALUES = st.recursive(
+    st.text(max_size=12) | st.integers(-1000, 1000) | st.booleans() | st.none(),
+    lambda inner: (
+        st.lists(inner, max_size=3)
+        | st.dictionaries(st.text(min_size=1, max_size=6), inner, max_size=3)
+    ),
+    max_leaves=8,
+)
+
+
+@given(VALUES)
+def test_every_value_reads_back(value):
+    text = f"it: {flow(value)}\n"
+    assert Document(text, "it.yaml").data["it"] == value
+
+
+@given(st.text("abc019:-+=./ #,{}[]&*!|>'\"%@`", max_size=10))
+def test_plain_texts_are_texts_to_our_own_reader(value):
+    data = Document(as_file({"title": value}), "it.yaml").data
+    assert data["title"] == value

@@ -1,7 +1,0 @@
-"""Runs one component of the control plane alone and answers recorded cases.
-
-    python -m tools.doors COMPONENT < cases.jsonl > answers.jsonl
-
-Compare the answers with those that swarmkit gave to the same cases: `COMPONENTS` in `__main__.py`
-lists the components. The expected answers are not part of this package.
-"""
