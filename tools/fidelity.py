@@ -12,27 +12,22 @@ from __future__ import annotations
 
 import argparse
 import json
+from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import Executor
 from itertools import groupby
 from pathlib import Path
 
-from simswarm.live.compare.judging import ENOUGH, Comparison, compare
-from simswarm.live.compare.recorded import read_recording
-from simswarm.live.compare.showing import (
-    equal_facts,
-    is_notable,
-    phase_title,
-    recorded,
-    row_title,
-    summary,
-)
-from simswarm.live.compare.sides import sample
+from simswarm.live.compare.judging import ENOUGH, Comparison, Row, as_text, compare
+from simswarm.live.compare.network_facts import FAILED_REQUESTS
+from simswarm.live.compare.phases import phase_title
+from simswarm.live.validate.runs import simulate
 from simswarm.runner.executor import process_pool
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
 from simswarm.swarm.base.edition import ENGINE
 from tools.origin import written_by
+from tools.recordings import read_recording
 
 ROOT = Path(__file__).resolve().parents[1]
 SCENARIOS = ROOT / "scenarios" / "fidelity"
@@ -49,12 +44,13 @@ REASONS: dict[str, str] = {
 }
 """Recording → the reason why its facts differ."""
 
+KINDS = {"count": "counts", "words": "texts", "order": "orders", "timer": "times"}
 HEAD = """# Fidelity: simswarm beside a real swarm
 
 {origin}.
 It compares recordings of Docker Engine 20.10.24 (up to
 three runs each, six nodes on one busy machine) with the same steps simulated over many seeds, by
-the rules of `simswarm compare`: states, messages and counts must be equal or within the simulated
+these rules: states, messages and counts must be equal or within the simulated
 range, orders must be possible, and times that managers wait must lie between the 0.5 % and the
 99.5 % quantile, within half a second. `shown` are times that containers and engines took: they
 depend on the machine and are not compared.
@@ -70,7 +66,7 @@ TABLE = """\
 def judge(name: str, seeds: int, pool: Executor) -> Comparison:
     """Compare one recording with its scenario."""
     scenario = load_scenario(SCENARIOS / f"{name}.yaml", runnable=True)
-    simulated = sample(lock(scenario), range(1, seeds + 1), pool)
+    simulated = [sample.history for sample in simulate(lock(scenario), range(1, seeds + 1), pool)]
     return compare(read_recording(RECORDINGS / f"{name}.jsonl.gz"), simulated)
 
 
@@ -148,6 +144,44 @@ def markdown(comparison: Comparison) -> Iterator[str]:
                 verdict = "**differs**" if row.verdict == "different" else row.verdict
                 cells = row_title(row), recorded(row), row.simulated, verdict
                 yield "| " + " | ".join(_cell(cell) for cell in cells) + " |"
+
+
+def summary(comparison: Comparison) -> str:
+    """Return one line with the number of facts compared and the result."""
+    counts: Counter[str] = Counter(row.verdict for row in comparison.rows)
+    words = {
+        "equal": "equal",
+        "inside": "within what chance does",
+        "shown": "depend on the machine",
+        "different": "different",
+    }
+    if counts["undecided"]:
+        words["undecided"] = f"not judged (times need {ENOUGH} seeds)"
+    listed = ", ".join(f"{counts[verdict]} {text}" for verdict, text in words.items())
+    return f"{len(comparison.rows)} facts: {listed}"
+
+
+def is_notable(row: Row) -> bool:
+    """Return True if a row deserves a line of its own."""
+    is_measure = row.name.kind in ("timer", "work") or row.name.what == FAILED_REQUESTS
+    return is_measure or row.verdict == "different"
+
+
+def equal_facts(rows: list[Row]) -> str:
+    """Describe the equal facts in one phrase."""
+    same = Counter(KINDS[row.name.kind] for row in rows if not is_notable(row))
+    listed = ", ".join(f"{count} {kind}" for kind, count in sorted(same.items()))
+    return f"{listed} the same" if listed else ""
+
+
+def row_title(row: Row) -> str:
+    """Return the subject and the fact of a row."""
+    return f"{row.name.subject}: {row.name.what}"
+
+
+def recorded(row: Row) -> str:
+    """Return the recorded values of a row."""
+    return ", ".join(as_text(value) for value in row.recorded)
 
 
 def _cell(text: str) -> str:

@@ -1,4 +1,4 @@
-"""`simswarm schema`, `simswarm doctor`, `simswarm --version`: about the program itself."""
+"""`simswarm doctor` and `simswarm --version`: about the program itself."""
 
 from __future__ import annotations
 
@@ -18,14 +18,6 @@ def print_version() -> None:
     from simswarm.swarm.base.edition import ENGINE
 
     put(f"simswarm {__version__} (engine {ENGINE})")
-
-
-@guarded
-def schema() -> None:
-    """Print the JSON Schema of scenario files, for editors."""
-    from simswarm.scenario.loading.schema import json_schema
-
-    put_json(json_schema())
 
 
 @guarded

@@ -19,34 +19,48 @@ from simswarm.cli import exits
 from simswarm.cli.state import FORMATS, PIPELINE_FORMATS, Format, state, warn
 from simswarm.scenario.shipped import shipped_scenarios
 
-COMMANDS = {
-    "audit": "audit:audit",
-    "run": "run:run",
-    "check": "check:check",
-    "view": "view:view",
-    "replay": "replay:replay",
-    "trace": "trace:trace",
-    "sweep": "sweep:sweep",
-    "plot": "plot:plot",
-    "hunt": "hunt:hunt",
-    "shrink": "shrink:shrink",
-    "diff": "diff:diff",
-    "compare": "compare:compare",
-    "validate": "validate:validate",
-    "calibrate": "calibrate:calibrate",
-    "explain": "explain:explain",
-    "plan": "plan:plan",
-    "sensitivity": "sensitivity:sensitivity",
-    "export": "export:export",
-    "lab": "lab:app",
-    "serve": "serve:serve",
-    "init": "init:init",
-    "demo": "demo:demo",
-    "schema": "about:schema",
-    "doctor": "about:doctor",
-    "live": "live:app",
+GROUPS = {
+    "Your stack": {
+        "audit": "audit:audit",
+        "plan": "plan:plan",
+        "init": "init:init",
+        "check": "check:check",
+    },
+    "One run": {
+        "demo": "demo:demo",
+        "run": "run:run",
+        "replay": "replay:replay",
+        "view": "view:view",
+        "explain": "explain:explain",
+        "trace": "trace:trace",
+        "diff": "diff:diff",
+    },
+    "Many runs": {
+        "sweep": "sweep:sweep",
+        "plot": "plot:plot",
+        "sensitivity": "sensitivity:sensitivity",
+        "hunt": "hunt:hunt",
+        "shrink": "shrink:shrink",
+        "lab": "lab:app",
+    },
+    "With Docker": {
+        "validate": "validate:validate",
+        "live": "live:app",
+        "serve": "serve:serve",
+        "doctor": "about:doctor",
+    },
 }
+"""The sections of `--help`."""
+COMMANDS = {name: home for group in GROUPS.values() for name, home in group.items()}
 """The module in this package and the function, or group of functions, of each command."""
+_SUGGESTIONS = {
+    "compare": "'simswarm validate SCENARIO --bundle BUNDLE' for a real run, "
+    "or 'simswarm diff A B' for two simulated runs",
+    "calibrate": "'simswarm validate SCENARIO --calibrate FILE'",
+    "export": "'simswarm trace BUNDLE --tla DIR'",
+    "schema": "'simswarm check --schema'",
+}
+"""Tasks that are options. For these words, the most similar command would be a misleading hint."""
 
 
 def _load(name: str) -> Callable[..., None] | typer.Typer:
@@ -75,9 +89,16 @@ class _Commands(TyperGroup):
         alone.command(cmd_name)(found)
         return get_command(alone)
 
+    def resolve_command(self, ctx: Any, args: list[str]) -> Any:
+        if args[0] in _SUGGESTIONS and not ctx.resilient_parsing:
+            ctx.fail(f"No such command '{args[0]}'. Use {_SUGGESTIONS[args[0]]}.")
+        return super().resolve_command(ctx, args)
+
     def format_commands(self, ctx: Any, formatter: Any) -> None:
-        with formatter.section("Commands"):
-            formatter.write_dl([(name, _summary(_load(name))) for name in COMMANDS])
+        width = max(map(len, COMMANDS))
+        for title, names in GROUPS.items():
+            with formatter.section(title):
+                formatter.write_dl([(name.ljust(width), _summary(_load(name))) for name in names])
 
 
 def _summary(command: Callable[..., None] | typer.Typer) -> str:

@@ -7,8 +7,16 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.exits import USAGE, InvalidUsage, guarded
-from simswarm.cli.state import PIPELINE_FORMATS, put, put_outcomes, put_result, put_text, state
+from simswarm.cli.exits import USAGE, InvalidUsage, guarded, refuse_options
+from simswarm.cli.state import (
+    PIPELINE_FORMATS,
+    put,
+    put_json,
+    put_outcomes,
+    put_result,
+    put_text,
+    state,
+)
 from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, variable_settings
 from simswarm.swarm.base.words import plural
 
@@ -22,12 +30,29 @@ def check(
         list[str] | None, typer.Argument(help="Scenario or stack files; a.yml,b.yml are merged.")
     ] = None,
     explain: Annotated[str | None, typer.Option(help="What a code means, such as E110.")] = None,
+    schema: Annotated[
+        bool, typer.Option("--schema", help="Print the JSON Schema of scenario files, for editors.")
+    ] = False,
     env: ENV = None,
     env_file: ENV_FILE = None,
     client: CLIENT = None,
 ) -> None:
     """Validate scenario and stack files; list errors and warnings."""
+    file_options = {
+        **dict.fromkeys(files or (), True),
+        "--env": bool(env),
+        "--env-file": bool(env_file),
+        "--client": client,
+        f"--format {state.format}": state.format in PIPELINE_FORMATS,
+    }
+    if schema:
+        from simswarm.scenario.loading.schema import json_schema
+
+        refuse_options("--schema only prints the schema", file_options | {"--explain": explain})
+        put_json(json_schema())
+        return
     if explain is not None:
+        refuse_options("--explain only explains a code", file_options)
         _explain(explain)
         return
     if not files:

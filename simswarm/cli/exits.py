@@ -13,7 +13,7 @@ import sys
 import threading
 import traceback
 import warnings
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NoReturn, ParamSpec
 
 import typer
@@ -51,6 +51,21 @@ class RunCrashed(Exception):
         super().__init__(str(cause))
         self.cause = cause
         self.saved = saved
+
+
+def refuse_options(reason: str, options: Mapping[str, object]) -> None:
+    """Refuse options that would otherwise be ignored.
+
+    Args:
+        reason: Why the options have no effect.
+        options: The value of each option by name; None or False if the option isn't given.
+
+    Raises:
+        InvalidUsage: any of the options is given.
+    """
+    given = [name for name, value in options.items() if value is not None and value is not False]
+    if given:
+        raise InvalidUsage(f"{reason}; leave out {', '.join(given)}")
 
 
 def guarded(command: Callable[P, None]) -> Callable[P, None]:

@@ -1,16 +1,21 @@
-"""`simswarm trace`: the records of a bundle, filtered, one JSON object a line."""
+"""`simswarm trace`: the records of a bundle, as NDJSON or as a TLA+ trace."""
 
 from __future__ import annotations
 
 from fnmatch import fnmatchcase
+from importlib.resources import files
+from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 
 from simswarm.cli.bundles import BUNDLE, open_bundle
-from simswarm.cli.exits import guarded
+from simswarm.cli.exits import NOT_DETERMINISTIC, InvalidUsage, guarded, refuse_options
 from simswarm.cli.run import duration_option
-from simswarm.cli.state import put, put_json_stream, state
+from simswarm.cli.state import put, put_detail, put_json, put_json_stream, state, warn
+from simswarm.files.userfiles import refuse_inputs, write_file
+
+SPECIFICATION = ("SwarmRaft.tla", "RaftTrace.tla", "RaftTrace.cfg")
 
 
 @guarded
@@ -20,8 +25,22 @@ def trace(
     node: Annotated[str | None, typer.Option(help="Only records of this node.")] = None,
     since: Annotated[str | None, typer.Option(help="From here on, such as 20s.")] = None,
     until: Annotated[str | None, typer.Option(help="Up to here.")] = None,
+    tla: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="DIR", help="Write Raft's events and their TLA+ specification here, for TLC."
+        ),
+    ] = None,
 ) -> None:
-    """Print trace records as NDJSON; with --format json as one object."""
+    """Print a run's trace records as NDJSON, or export its Raft events to TLA+.
+
+    With --format json, the records are printed as one object.
+    """
+    if tla is not None:
+        filters = {"--kind": kind, "--node": node, "--since": since}
+        refuse_options("--tla needs all Raft events from the start of the run", filters)
+        _export_tla(bundle, tla, until)
+        return
     opened = open_bundle(bundle)
     first = None if since is None else _instant(since, "--since")
     last = None if until is None else _instant(until, "--until")
@@ -39,6 +58,39 @@ def trace(
         put(line.decode(errors="replace"))
         if state.is_stdout_closed:
             return
+
+
+def _export_tla(bundle: str, folder: Path, until: str | None) -> None:
+    """Replay a run, and write its Raft events with the specification to check them against."""
+    from simswarm.check.raft.formal.tla import TRACE_MODULE, module
+    from simswarm.runner.formal import traced
+    from simswarm.scenario.loading.load import load_locked
+
+    opened = open_bundle(bundle)
+    if "live" in opened.result:
+        raise InvalidUsage(
+            f"--tla replays a simulated run, but {opened.path} is a real run; "
+            "simulate its scenario with simswarm run"
+        )
+    trace_file = folder / f"{TRACE_MODULE}.tla"
+    refuse_inputs(folder, trace_file, *(folder / name for name in SPECIFICATION))
+    end = None if until is None else duration_option(until, "--until")
+    replayed = traced(load_locked(opened.lock), end)
+    if until is None and replayed.digest != opened.result.get("digest"):
+        warn("the run could not be reproduced: simswarm replay --verify says where it differs")
+        raise typer.Exit(NOT_DETERMINISTIC)
+    count = len(replayed.events)
+    note = f"{opened.path.name}: {count} events of Raft"
+    write_file(trace_file, module(replayed.events, replayed.members, note))
+    for name in SPECIFICATION:
+        text = files("simswarm.check.raft.formal").joinpath(name).read_text(encoding="utf-8")
+        write_file(folder / name, text)
+    if state.format != "text":
+        put_json({"folder": str(folder), "format": "tla", "events": count})
+        return
+    put(f"{folder}: {count} events of Raft, and the specification")
+    command = "java -cp tla2tools.jar tlc2.TLC -difftrace RaftTrace"
+    put_detail(f"check   {command}   (there; docs/how-to/formal.md)", wrap=False)
 
 
 def _instant(text: str, flag: str) -> float:

@@ -22,7 +22,13 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from simswarm.cli.bundles import open_bundle
-from simswarm.cli.exits import FAILED, INTERRUPTED, OK, UNDECIDED, InvalidUsage
+from simswarm.cli.calibration import (
+    check_calibration_output,
+    encode_calibration,
+    show_calibration,
+    write_calibration,
+)
+from simswarm.cli.exits import FAILED, INTERRUPTED, OK, UNDECIDED, InvalidUsage, refuse_options
 from simswarm.cli.live import ALLOW_PRIVILEGES, ON, check_before_run, live, live_options
 from simswarm.cli.outputs import save_run
 from simswarm.cli.progress import activity, counted_runs, simulated_time
@@ -37,13 +43,21 @@ from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
     from simswarm.live.options import LiveOptions
+    from simswarm.live.validate.calibration import Calibration
     from simswarm.live.validate.runs import RealColumn, RealRun, Sample
     from simswarm.live.validate.validation import Validation
+    from simswarm.runner.results.bundle import Bundle
     from simswarm.runner.results.run import Run
     from simswarm.scenario.model import Scenario
 
 COLUMNS = ("simulated", "live", "docker")
 EXITS = {True: OK, False: FAILED, None: UNDECIDED}
+CALIBRATE = Annotated[
+    Path | None,
+    typer.Option(
+        metavar="OUT.yaml", help="Also write a copy of the scenario with the real runs' times."
+    ),
+]
 
 
 @dataclass
@@ -53,6 +67,8 @@ class _Findings:
     scenario: Scenario
     folder: Path
     """For the bundles."""
+    calibrated_file: Path | None
+    """The value of `--calibrate`."""
     mark: str = field(default_factory=lambda: os.urandom(3).hex())
     """Tells this call's bundles and swarms from those of others."""
     runs: list[RealRun] = field(default_factory=list)
@@ -62,6 +78,7 @@ class _Findings:
     """The columns in which a run couldn't be started."""
     example: Path | None = None
     """The bundle of one simulated run."""
+    calibration: Calibration | None = None
 
     def bundle(self, suffix: str) -> Path:
         return self.folder / f"{self.scenario.name}-{self.mark}-{suffix}.swrun"
@@ -89,6 +106,7 @@ def validate(
         list[str] | None,
         typer.Option("--bundle", help="Judge this saved real run, and start none; repeatable."),
     ] = None,
+    calibrate: CALIBRATE = None,
     out: Annotated[Path | None, typer.Option(help="Folder of the bundles.")] = None,
     allow_privileges: ALLOW_PRIVILEGES = False,
     workers: JOBS = None,
@@ -105,31 +123,46 @@ def validate(
     from simswarm.scenario.shipped import find_scenario
 
     wanted, chosen = _read_columns(columns), read_seeds(seeds)
-    if bundles and (on or runs > 1):
-        raise InvalidUsage("--bundle starts no real run, so --on and --runs have no meaning")
+    real_options = {"--on": bool(on), "--runs": runs > 1, "--allow-privileges": allow_privileges}
+    if bundles:
+        refuse_options("--bundle starts no real run", real_options)
+    if {*wanted} == {"simulated"}:
+        unused = {**real_options, "--bundle": bool(bundles), "--calibrate": calibrate}
+        refuse_options("--columns simulated uses no real run", unused)
     settings = overrides(set, env, env_file)
     scenario = load_scenario(find_scenario(file), settings, runnable=True)
     require_swarm(scenario)
     warn_of_files(scenario.origin.file_warnings)
-    found = _Findings(scenario, out or DEFAULT_FOLDER)
-    check_outputs({}, out)
+    found = _Findings(scenario, out or DEFAULT_FOLDER, calibrate)
+    opened = [open_bundle(name) for name in dict.fromkeys(bundles or ())]
+    check_outputs({"--calibrate": calibrate}, out)
+    if calibrate is not None:
+        check_calibration_output(calibrate)
     with ByProduct("the bundles") if out is None else nullcontext():
         make_folder(found.folder)
     asked = repeat_arguments(file, set, env, env_file)
     try:
         if bundles:
-            found.runs = _saved_runs(bundles, wanted, scenario)
+            found.runs = _saved_runs(opened, wanted, scenario, calibrates=calibrate is not None)
         else:
             options = live_options("simswarm", "docker", on, allow_privileges=allow_privileges)
             _play_all(found, _check_columns(found, file, settings, wanted, options), runs)
         validation = _simulate(found, chosen, workers) if "simulated" in wanted else found.judged()
+        if calibrate is not None:
+            found.calibration = write_calibration(calibrate, scenario, found.runs)
     except KeyboardInterrupt:
         if not found.runs:
             raise
         _report(found, found.judged(), asked, is_interrupted=True)
         raise typer.Exit(INTERRUPTED) from None
     _report(found, validation, asked, is_interrupted=False)
-    raise typer.Exit(EXITS[validation.predicted])
+    raise typer.Exit(_choose_exit_code(validation, found.calibration))
+
+
+def _choose_exit_code(validation: Validation, calibration: Calibration | None) -> int:
+    if validation.predicted and calibration is not None and not calibration.changes:
+        return UNDECIDED  # Success would tell a script that the calibrated file exists.
+    return EXITS[validation.predicted]
 
 
 def _read_columns(text: str) -> list[str]:
@@ -140,14 +173,16 @@ def _read_columns(text: str) -> list[str]:
     return names
 
 
-def _saved_runs(names: Sequence[str], wanted: Sequence[str], scenario: Scenario) -> list[RealRun]:
+def _saved_runs(
+    bundles: Sequence[Bundle], wanted: Sequence[str], scenario: Scenario, *, calibrates: bool
+) -> list[RealRun]:
     """Read the bundles of the wanted columns, and compare their scenarios with the given one."""
     from simswarm.live.compare.scenarios import compare_scenarios
     from simswarm.live.validate.runs import read_real_run
     from simswarm.runner.results.changes import list_changes
 
     found = []
-    for bundle in map(open_bundle, dict.fromkeys(names)):
+    for bundle in {bundle.path.resolve(): bundle for bundle in bundles}.values():
         run, changes = read_real_run(bundle), compare_scenarios(bundle, scenario)
         sources = bundle.path.name, "the scenario"
         settings = tuple(change.describe(*sources) for change in changes.settings)
@@ -157,13 +192,22 @@ def _saved_runs(names: Sequence[str], wanted: Sequence[str], scenario: Scenario)
                     f"{bundle.path} is a run of a scenario with other {noun}; leave out --bundle "
                     f"to run this scenario\n{list_changes(settings)}"
                 )
+        if calibrates and any(
+            change.path[0] not in ("nemesis", "until") for change in changes.settings
+        ):
+            raise InvalidUsage(
+                f"{bundle.path} is a run of another stack or cluster, so --calibrate can't use its "
+                f"times; name the scenario that it ran\n{list_changes(settings)}"
+            )
         if estimates := [change.describe(*sources) for change in changes.estimates]:
             say(
                 "the simulation uses the scenario's estimates of times:",
                 *list_changes(estimates).splitlines(),
             )
         found.append(replace(run, other_settings=settings))
-    return [run for run in found if run.column in wanted]
+    if not (selected := [run for run in found if run.column in wanted]):
+        raise InvalidUsage(f"--columns excludes every --bundle; add the column {found[0].column}")
+    return selected
 
 
 # ── real runs ────────────────────────────────────────────────────────────────────────────────
@@ -267,7 +311,7 @@ def _keep(found: _Findings, done: Run, options: LiveOptions, name: str) -> None:
     from simswarm.runner.results.bundle import Bundle
 
     load = None if options.on else round(os.getloadavg()[0] / (os.cpu_count() or 1), 1)
-    path = save_run(done, found.bundle(name), live=True, validation=found.mark, load=load)
+    path = save_run(done, found.bundle(name), live=True, load=load)
     found.runs.append(read_real_run(Bundle(path)))
     say(f"  {done.verdict}{f' ({done.why_undecided})' if done.why_undecided else ''}: {path}")
 
@@ -327,9 +371,13 @@ def _report(
         if validation.other_settings:
             put_text("settings that differ", *list_changes(validation.other_settings).splitlines())
         put_text("UNDECIDED  interrupted" if is_interrupted else verdict(validation))
+        if found.calibration and found.calibrated_file:
+            show_calibration(found.calibration, found.calibrated_file, len(found.runs))
 
     answer = validation.to_json() | {"refused": found.refused, "not_started": found.failures}
     answer["simulated_bundle"] = None if found.example is None else str(found.example)
+    if found.calibration and found.calibrated_file:
+        answer["calibration"] = encode_calibration(found.calibration, found.calibrated_file)
     if is_interrupted:
         answer |= {"predicted": None, "interrupted": True}
     put_result(answer, show)
@@ -344,8 +392,8 @@ def _suggest(
         return
     put_detail()
     paths = [run.path for run in found.runs]
+    saved = [word for path in paths for word in ("--bundle", path)]
     if is_interrupted:
-        saved = [word for path in paths for word in ("--bundle", path)]
         put_detail(f"  judge them  simswarm validate {shlex.join([*asked, *saved])}", wrap=False)
     if found.example is not None:
         missed = [fact.column for fact in validation.differences if fact.decides]
@@ -355,6 +403,18 @@ def _suggest(
         put_detail(
             f"  see it      simswarm view {shlex.join([str(found.example), shown[-1]])}", wrap=False
         )
-    put_detail(
-        f"  measure     simswarm calibrate {shlex.join(paths)} --out measured.yaml", wrap=False
-    )
+    output = str(found.calibrated_file or _name_calibrated_file())
+    if found.calibration is None and not validation.other_settings:
+        arguments = shlex.join([*asked, *saved, "--calibrate", output])
+        put_detail(f"  measure     simswarm validate {arguments}", wrap=False)
+    elif found.calibration and found.calibration.changes:
+        put_detail(f"  next        simswarm validate {shlex.quote(output)}", wrap=False)
+
+
+def _name_calibrated_file() -> str:
+    """Return an unused name: the validated scenario may itself be `measured.yaml`."""
+    name, number = "measured.yaml", 1
+    while os.path.lexists(name):
+        number += 1
+        name = f"measured-{number}.yaml"
+    return name

@@ -3,8 +3,8 @@
 `support` rejects what can't run live, `runner` plays a scenario in real time, `traffic` sends its
 requests, and `keeper` restarts nodes between runs. `hosts` creates the containers that act as
 machines, and `supervisor` controls the nodes in them. `docker_swarm` runs the same scenario on
-Docker's own swarm mode. `validate` and `compare` evaluate real runs against simulated runs, and
-`from_swarm` copies an existing swarm into a scenario.
+Docker's own swarm mode. `validate` evaluates real runs against simulated runs, using the facts that
+`compare` extracts. `from_swarm` copies an existing swarm into a scenario.
 
 Not here: the code that runs inside a host (`worlds/live/`).
 """

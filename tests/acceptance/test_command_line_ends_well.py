@@ -84,8 +84,9 @@ def test_a_bad_file_is_answered_with_its_problems(cli, here):
     "words",
     [
         *("run tiny.yaml", "check tiny.yaml", "check --explain E110", "replay last", "demo --list"),
-        *("replay last --verify", "replay last --to 3s", "trace last", "diff last last", "schema"),
-        *("plot last", "sweep tiny.yaml --seeds 1..2 -j 1 --out sw", "doctor"),
+        *("replay last --verify", "replay last --to 3s", "trace last", "diff last last"),
+        *("plot last", "sweep tiny.yaml --seeds 1..2 -j 1 --out sw", "doctor", "check --schema"),
+        "trace last --tla tla",
     ],
 )
 def test_every_command_answers_with_one_json_object(cli, words):

@@ -16,11 +16,6 @@ STACK = "stack: {services: {web: {image: a}}, configs: {c: {file: FILE}}}\n"
 SECRET = "events: [{at: 0s, docker: secret create s FILE}]\n"
 
 
-@pytest.fixture(scope="module")
-def good(tmp_path_factory):
-    return simswarm.run(SCENARIO).save(tmp_path_factory.mktemp("bundle") / "good.swrun")
-
-
 @pytest.fixture(params=["pipe", "device", "folder", "endless"])
 def special(request, tmp_path, monkeypatch):
     """A name that leads to something else, and the end of a test that waits for it."""
@@ -41,15 +36,16 @@ def special(request, tmp_path, monkeypatch):
     "words",
     [
         *(["run", "special"], ["check", "special"], ["plan", "special", "special"]),
-        *(["replay", "special"], ["trace", "special"], ["compare", "special", "GOOD"]),
+        *(["replay", "special"], ["trace", "special"]),
+        ["validate", "leader-crash", "--bundle", "special"],
         *(["check", "stack.yaml"], ["run", "config.yaml"]),
     ],
     ids=" ".join,
 )
-def test_a_command_refuses_it(words, special, good, tmp_path, capsys):
+def test_a_command_refuses_it(words, special, tmp_path, capsys):
     (tmp_path / "stack.yaml").write_text(f"{SCENARIO}stack: ./special\n")
     (tmp_path / "config.yaml").write_text(SCENARIO + STACK.replace("FILE", "./special"))
-    assert run([str(good) if word == "GOOD" else word for word in words]) == 2
+    assert run(words) == 2
     said = "".join(capsys.readouterr())
     assert special in said or "directory" in said
 

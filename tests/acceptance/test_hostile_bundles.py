@@ -12,7 +12,11 @@ import pytest
 import simswarm
 from simswarm.cli.app import run
 from simswarm.files import userfiles
+from simswarm.live.compare.judging import compare
+from simswarm.live.compare.sides import of_bundle, of_run
 from simswarm.runner.results.bundle import Bundle
+from simswarm.swarm.base.errors import ScenarioError
+from tools.recordings import read_recording
 
 SCENARIO = """\
 simswarm: 1
@@ -117,12 +121,12 @@ def test_a_trace_of_too_many_records_is_refused(good, monkeypatch, capsys):
     assert "its trace is too large: more than 10 lines" in capsys.readouterr().err
 
 
-def test_a_recording_that_unpacks_to_too_much_is_refused(good, tmp_path, capsys, monkeypatch):
+def test_a_recording_that_unpacks_to_too_much_is_refused(tmp_path, monkeypatch):
     monkeypatch.setattr(userfiles, "MOST_UNPACKED", 100_000)
     record = b'{"run":1,"t":1,"kind":"x"}\n'
     (tmp_path / "bomb.jsonl.gz").write_bytes(gzip.compress(record * 12_000))
-    assert run(["compare", str(tmp_path / "bomb.jsonl.gz"), str(good)]) == 2
-    assert "too large: it unpacks to more than" in capsys.readouterr().err
+    with pytest.raises(OSError, match="too large: it unpacks to more than"):
+        read_recording(tmp_path / "bomb.jsonl.gz")
 
 
 def test_a_part_that_is_there_twice_is_refused(good, tmp_path, capsys):
@@ -130,7 +134,7 @@ def test_a_part_that_is_there_twice_is_refused(good, tmp_path, capsys):
     other.write_bytes(good.read_bytes())
     with pytest.warns(UserWarning, match="Duplicate"), zipfile.ZipFile(other, "a") as archive:
         archive.writestr("result.json", "{}")
-    assert run(["compare", str(other), str(good)]) == 2
+    assert run(["diff", str(other), str(good)]) == 2
     assert "a part is there twice" in capsys.readouterr().err
 
 
@@ -206,20 +210,22 @@ def test_a_result_without_its_end_cannot_be_drawn(codes, good):
     ],
     ids=lambda record: record["kind"],
 )
-def test_a_trace_of_another_shape_cannot_be_compared(codes, record, good):
-    line = json.dumps(record).encode()
-    ends = codes(only=(f"compare {good}",), **{"trace.ndjson.gz": gzip.compress(line + b"\n")})
-    assert set(ends.values()) == {2}
+def test_a_trace_of_another_shape_cannot_be_compared(codes, record, capsys):
+    codes(only=(), **{"trace.ndjson.gz": gzip.compress(json.dumps(record).encode() + b"\n")})
+    assert run(["validate", "leader-crash", "--bundle", "other.swrun"]) == 2
+    assert "damaged" in capsys.readouterr().err
 
 
-def test_a_result_without_its_end_cannot_be_compared(codes, good):
-    assert set(codes(only=(f"compare {good}",), **{"result.json": b"{}"}).values()) == {2}
+def test_a_result_without_its_end_cannot_be_compared(codes, capsys):
+    codes(only=(), **{"result.json": b"{}"})
+    assert run(["validate", "leader-crash", "--bundle", "other.swrun"]) == 2
+    assert "damaged" in capsys.readouterr().err
 
 
-def test_two_different_stories_cannot_be_compared(good, tmp_path, capsys):
-    other = SCENARIO.replace("web", "db")
-    stranger = simswarm.run(other).save(tmp_path / "stranger.swrun")
-    quiet = simswarm.run(SCENARIO.partition("stack")[0]).save(tmp_path / "quiet.swrun")
-    for pair in ((good, stranger), (quiet, good), (quiet, quiet)):
-        assert run(["compare", *map(str, pair)]) == 2
-        assert "can't be compared: no step" in capsys.readouterr().err
+def test_two_different_stories_cannot_be_compared(good):
+    web = of_bundle(Bundle(good))
+    stranger = of_run(simswarm.run(SCENARIO.replace("web", "db")))
+    quiet = of_run(simswarm.run(SCENARIO.partition("stack")[0]))
+    for first, second in ((web, stranger), (quiet, web), (quiet, quiet)):
+        with pytest.raises(ScenarioError, match="can't be compared: no step"):
+            compare([first], [second])

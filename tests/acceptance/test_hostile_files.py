@@ -43,7 +43,7 @@ def ends(tmp_path, monkeypatch, capsys):
 
 
 @pytest.mark.parametrize("trap", ["yaml", "key", "pickle", "python"])
-def test_no_file_that_is_opened_is_executed(trap, good, ends, tmp_path):
+def test_no_file_that_is_opened_is_executed(trap, ends, tmp_path):
     hostile = traps(tmp_path / "mark")[trap]
     file = tmp_path / "file.yaml"
     file.write_bytes(hostile)
@@ -52,10 +52,7 @@ def test_no_file_that_is_opened_is_executed(trap, good, ends, tmp_path):
     (tmp_path / "outer.yaml").write_text(f"{SCENARIO}stack: file.yaml\n")
     assert ends("run", tmp_path / "outer.yaml") == 2
     assert ends("plan", file, file) == 2
-    for name in ("file.jsonl", "file.jsonl.gz"):
-        packed = gzip.compress(hostile) if name.endswith("gz") else hostile
-        (tmp_path / name).write_bytes(packed)
-        assert ends("compare", tmp_path / name, good) == 2
+    assert ends("validate", "leader-crash", "--bundle", file) == 2
 
 
 @pytest.mark.slow

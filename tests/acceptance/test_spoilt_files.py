@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 import simswarm
 from simswarm.cli.app import run
 from simswarm.cli.exits import BUG
-from simswarm.live.compare.recorded import read_recording
 from simswarm.swarm.base.errors import ScenarioError
+from tools.recordings import read_recording
 
 SCENARIO = """\
 simswarm: 1

@@ -375,7 +375,7 @@ def test_predict_waits_between_an_event_and_its_consequence(cli, monkeypatch):
 def test_the_program_tells_about_itself(cli):
     assert cli("--version")[1].startswith("simswarm 0.")
     assert "engine" in cli("--version")[1]
-    schema = json.loads(cli("schema")[1])
+    schema = json.loads(cli("check", "--schema")[1])
     assert schema["title"] == "simswarm scenario"
     report = json.loads(cli("doctor", "--format", "json")[1])
     assert report["scenarios shipped"] >= 6

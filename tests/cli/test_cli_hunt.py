@@ -126,9 +126,9 @@ def test_a_hunts_bundle_is_refused_where_a_swarm_is_needed(capsys, file):
     assert run(["run", file, "-q"]) == 0
     for words in (
         ["replay", "last", "--to", "1s"],
-        ["export", "last", "--to", "tla"],
+        ["trace", "last", "--tla", "tla"],
         ["explain", "last", "task", "web.1"],
-        ["compare", str(next(Path(".simswarm/runs").glob("*.swrun"))), file],
+        ["validate", "leader-crash", "--bundle", "last"],
     ):
         capsys.readouterr()
         assert run(words) == 2, words

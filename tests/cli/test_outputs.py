@@ -63,8 +63,8 @@ OUTPUT_OPTIONS = {
     "hunt --out": "tiny.yaml tiny.yaml",
     "shrink --out": "bundle.yaml bundle.yaml",
     "validate --out": "key.txt shop.yaml --columns simulated",
-    "calibrate --out": "bundle.yaml bundle.yaml",
-    "export --out": ". RaftTrace.cfg --to tla",
+    "validate --calibrate": "stack.yml shop.yaml",
+    "trace --tla": ". RaftTrace.cfg",
     "lab hunt --out": "ada/node.py ada/node.py:Node",
     "lab grade --results": "stages.json ada/node.py:Node --stages stages.json",
     "serve --record": "stack.yml shop.yaml",
@@ -146,6 +146,7 @@ def test_every_output_option_is_listed():
     "line",
     [
         *map(" ".join, OUTPUT_OPTIONS.items()),
+        "validate tiny.yaml --bundle bundle.yaml --calibrate bundle.yaml",
         "lab grade ada:node.Node --results ada/settings.json",
         "serve --tcp :0 --tls-cert web.env --tls-ca web.env --tls-key key.txt --record key.txt",
     ],

@@ -29,7 +29,8 @@ def milestones(path: str) -> list[str]:
 def test_a_workers_crash_ends_alike_in_all_columns(machine, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     Path("crash.yaml").write_text(SCENARIO)
-    code = run(["validate", "crash.yaml", "--seeds", "1..20", "-j", "1", "--format", "json"])
+    options = ["--seeds", "1..20", "-j", "1", "--calibrate", "measured.yaml"]
+    code = run(["validate", "crash.yaml", *options, "--format", "json"])
     answer = json.loads(capsys.readouterr().out)
     # The seconds depend on the machine's load, and with them the answer.
     assert code == {True: 0, False: 1, None: 3}[answer["predicted"]]
@@ -44,5 +45,5 @@ def test_a_workers_crash_ends_alike_in_all_columns(machine, tmp_path, monkeypatc
         assert milestones(path) == ["crash", "noticed", "replaced"]
     assert answer["stand_ins"] == [IMAGE]
     assert list(Path(".simswarm").glob("live/*")) == []
-    assert run(["calibrate", "last", "--out", "measured.yaml"]) == 0
+    assert answer["calibration"]["out"] == "measured.yaml"
     assert run(["live", "check", "measured.yaml"]) == 0

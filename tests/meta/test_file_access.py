@@ -69,8 +69,6 @@ OTHER_READERS = {
     "runner/results/bundle.py": {"open_file", "open"},  # bundles
     "analysis/plan/stack_plan.py": {"open_file"},  # checks that arguments are files
     "runner/journal.py": {"read_file"},  # a journal's own files
-    "live/compare/recorded.py": {"open_file"},  # recordings
-    "live/compare/sides.py": {"read_text"},  # a sweep's locked scenario
     "live/hosts/host.py": {"open"},  # a channel, not a file
     "live/hosts/image.py": {"open", "read_bytes"},  # the build context
     "live/keeper.py": {"open"},  # os.devnull

@@ -38,7 +38,7 @@ class Silent:
 }
 EXIT_CODES = {
     "doctor": 0,
-    "schema": 0,
+    "check --schema": 0,
     "demo": 0,
     "init stack.yml": 0,
     "check web.yaml": 0,
@@ -52,9 +52,8 @@ EXIT_CODES = {
     "trace last": 0,
     "explain last task web.1": 0,
     "diff last last": 0,
-    "export last --to tla": 0,
-    "compare last web.yaml --seeds 1..2 -j 1": 2,
-    "calibrate last": 2,
+    "trace last --tla tla": 0,
+    "validate web.yaml --bundle last --calibrate measured.yaml": 2,
     "sweep web.yaml --seeds 1..2 -j 2": 0,
     "plot last": 0,
     "sensitivity web.yaml --seeds 1..1 -j 1": 0,

@@ -34,7 +34,7 @@ from simswarm.live.compare.history import (
     UpdateChange,
 )
 from simswarm.live.compare.phases import Phase
-from simswarm.live.compare.recorded import POLL
+from simswarm.live.compare.tolerances import POLL
 
 Kind = Literal["count", "words", "order", "timer", "work"]
 Value = float | str

@@ -9,16 +9,13 @@ Each recorded run is compared with the simulation's results over many seeds:
 
 Live runs and runs of Docker's swarm get the tolerances of `tolerances.py`. With fewer than `ENOUGH`
 seeds there is no distribution, so timers are undecided.
-
-A given simulated run is checked, too: other seeds or the recording must show the same. A given real
-run is compared with the recorded one, and the seeds only tell how much chance can set them apart.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass
 from typing import Any, Literal
 
 from simswarm.live.compare.facts import JOINED, Facts, Kind, Name, Value, facts, is_settled
@@ -30,7 +27,6 @@ from simswarm.live.compare.network_facts import (
     network_facts,
     unobserved,
 )
-from simswarm.live.compare.networks import Networks
 from simswarm.live.compare.phases import (
     Phase,
     SharedSteps,
@@ -38,8 +34,7 @@ from simswarm.live.compare.phases import (
     shared_steps,
     split_into_phases,
 )
-from simswarm.live.compare.recorded import POLL
-from simswarm.live.compare.tolerances import EXACT, TIMER, Tolerance, request_tolerance
+from simswarm.live.compare.tolerances import EXACT, POLL, TIMER, Tolerance, request_tolerance
 
 LOW, HIGH = 0.005, 0.995
 ENOUGH = 20
@@ -61,7 +56,7 @@ class Row:
     recorded: tuple[Value | None, ...]
     """One value per recorded run."""
     simulated: str
-    """The other side as text: the range of the seeds, or the value of a given real run."""
+    """The range of the seeds, as text."""
     verdict: Verdict
     why: str = ""
     drawn: tuple[Value | None, ...] = ()
@@ -115,28 +110,19 @@ class Comparison:
         }
 
 
-def compare(
-    recorded: Sequence[History], simulated: Sequence[History], given: History | None = None
-) -> Comparison:
+def compare(recorded: Sequence[History], simulated: Sequence[History]) -> Comparison:
     """Compare recorded runs with simulated ones.
 
     Args:
         recorded: the reference: one or more runs with the same steps.
         simulated: runs of one scenario, one per seed.
-        given: a single run to check.
     """
-    is_real = given is not None and given.is_played
-    if given is not None and (is_real or recorded[0].is_played) and not given.networks.absent:
-        # Docker's swarm doesn't show its gossip, and a simulated run may have had none.
-        recorded = [replace(history, networks=Networks()) for history in recorded]
     simulated = [as_observed(history, recorded[0]) for history in simulated]
-    given = None if given is None else as_observed(given, recorded[0])
-    sides = [*simulated, *([given] if given else [])]
-    steps = shared_steps(recorded, sides)
-    differences = _step_differences(recorded, sides[-1:] if is_real else sides)
-    judge = _Judge(steps, recorded, simulated, given)
+    steps = shared_steps(recorded, simulated)
+    differences = _step_differences(recorded, simulated)
+    judge = _Judge(steps, recorded, simulated)
     rows = [row for number in range(len(steps.titles)) for row in judge.phase(number)]
-    sources = recorded[0].source, sides[-1].source
+    sources = recorded[0].source, simulated[-1].source
     return Comparison(len(recorded), len(simulated), tuple(rows), differences, sources)
 
 
@@ -146,8 +132,6 @@ def _step_differences(recorded: Sequence[History], sides: Sequence[History]) -> 
     for side in sides:
         missing, more = differing(recorded, side)
         one, other = PARTICIPLES[recorded[0].source], PARTICIPLES[side.source]
-        if one == other:
-            one, other = "in the first run", "in the second"
         differences.update(f"'{verb}' of {whom} was {one}, not {other}" for verb, whom in missing)
         differences.update(f"'{verb}' of {whom} was {other}, not {one}" for verb, whom in more)
         differences.update(unobserved(side, recorded[0]))
@@ -162,19 +146,14 @@ class _Judge:
     """Compares all facts, phase by phase."""
 
     def __init__(
-        self,
-        steps: SharedSteps,
-        recorded: Sequence[History],
-        simulated: Sequence[History],
-        given: History | None,
+        self, steps: SharedSteps, recorded: Sequence[History], simulated: Sequence[History]
     ) -> None:
         self._recorded = [split_into_phases(steps, history) for history in recorded]
         self._simulated = [split_into_phases(steps, history) for history in simulated]
-        self._given = split_into_phases(steps, given) if given else None
 
     def phase(self, number: int) -> list[Row]:
         """Return the rows for all facts of one phase."""
-        reals, samples, owns = [], [], []
+        reals, samples = [], []
         whole = [_cut(history, own[number], None) for history, own in self._simulated]
         for history, own in self._recorded:
             phase = own[number]
@@ -185,17 +164,13 @@ class _Judge:
                 whole if length is None
                 else [_cut(side, parts[number], length) for side, parts in self._simulated]
             )  # fmt: skip
-            if self._given:
-                owns.append(_cut(self._given[0], self._given[1][number], length))
         title = self._recorded[0][1][number].title
-        names = sorted({name for found in (*reals, *owns, *samples[0]) for name in found})
-        is_pair = self._given is not None and self._given[0].is_played
-        judge = _pair_row if is_pair else _row
-        return [judge(title, name, reals, samples, owns, self._tolerance(name)) for name in names]
+        names = sorted({name for found in (*reals, *samples[0]) for name in found})
+        return [_row(title, name, reals, samples, self._tolerance(name)) for name in names]
 
     def _tolerance(self, name: Name) -> Tolerance:
         reference = self._recorded[0][0]
-        if not reference.is_played and not (self._given and self._given[0].is_played):
+        if not reference.is_played:
             precision = reference.precision
             return Tolerance(precision, precision) if name.kind == "timer" else EXACT
         if name.what == FAILED_REQUESTS and name.subject in reference.networks.requests:
@@ -214,16 +189,14 @@ def _row(
     name: Name,
     reals: Sequence[Facts],
     samples: Sequence[Sequence[Facts]],
-    owns: Sequence[Facts],
     tolerance: Tolerance,
 ) -> Row:
     """Compare one fact."""
     default: Value | None = 0 if name.kind == "count" else None
     recorded = tuple(found.get(name, default) for found in reals)
     drawn = [[found.get(name, default) for found in sample] for sample in samples]
-    own = [found.get(name, default) for found in owns]
     everything = [value for sample in drawn for value in sample]
-    shown = _span(everything or own)
+    shown = _span(everything)
     if name.kind == "work":
         return Row(phase, name, recorded, shown, "shown")
     if name.kind == "timer" and len(drawn[0]) < ENOUGH:
@@ -232,61 +205,13 @@ def _row(
     if name.kind == "timer" and set(recorded) == {None} and _must_be_seen(everything):
         wrong.append("it never was")
     for number, value in enumerate(recorded):
-        if not _is_inside(name.kind, tolerance, value, drawn[number] or own):
+        if not _is_inside(name.kind, tolerance, value, drawn[number]):
             wrong.append(f"run {number + 1}: {as_text(value)}")
-        if own and not _is_inside(name.kind, tolerance, own[number], [*drawn[number], value]):
-            wrong.append(f"the given run: {as_text(own[number])}")
     if wrong:
         why = "; ".join(dict.fromkeys(wrong))
         return Row(phase, name, recorded, shown, "different", why, tuple(everything))
     one = len(set(everything) | set(recorded)) == 1
     return Row(phase, name, recorded, shown, "equal" if one else "inside")
-
-
-def _pair_row(
-    phase: str,
-    name: Name,
-    reals: Sequence[Facts],
-    samples: Sequence[Sequence[Facts]],
-    owns: Sequence[Facts],
-    tolerance: Tolerance,
-) -> Row:
-    """Compare one fact of the recorded runs with that of a given real run."""
-    default: Value | None = 0 if name.kind == "count" else None
-    recorded = tuple(found.get(name, default) for found in reals)
-    own = [found.get(name, default) for found in owns]
-    shown = _span(own)
-    if name.kind == "work":
-        return Row(phase, name, recorded, shown, "shown")
-    if name.kind == "timer" and len(samples[0]) < ENOUGH:
-        return Row(phase, name, recorded, shown, "undecided", "too few seeds to judge")
-    if list(recorded) == own:
-        return Row(phase, name, recorded, shown, "equal")
-    for one, other, sample in zip(recorded, own, samples, strict=True):
-        drawn = [found.get(name, default) for found in sample]
-        if not _is_chance(name.kind, tolerance, one, other, drawn):
-            return Row(phase, name, recorded, shown, "different", f"simulated {_span(drawn)}")
-    return Row(phase, name, recorded, shown, "inside")
-
-
-def _is_chance(
-    kind: Kind,
-    tolerance: Tolerance,
-    one: Value | None,
-    other: Value | None,
-    drawn: Sequence[Value | None],
-) -> bool:
-    """Return True if two real values are no further apart than chance sets simulated ones."""
-    if one == other:
-        return True
-    if kind in ("words", "order"):
-        return all(_is_inside(kind, EXACT, value, drawn) for value in (one, other))
-    if one is None or other is None:
-        return not _must_be_seen(drawn)
-    numbers = [float(value) for value in drawn if value is not None]
-    spread = max(numbers, default=0.0) - min(numbers, default=0.0)
-    low, high = sorted((float(one), float(other)))
-    return tolerance.allows(high, low, low + spread)
 
 
 def _must_be_seen(sample: Sequence[Value | None]) -> bool:

@@ -23,8 +23,8 @@ from simswarm.live.compare.facts import Facts, Kind, Name
 from simswarm.live.compare.history import History, TaskHistory
 from simswarm.live.compare.networks import Networks
 from simswarm.live.compare.phases import Phase
-from simswarm.live.compare.recorded import BLUR
 from simswarm.live.compare.steps import FAULTS, Step
+from simswarm.live.compare.tolerances import BLUR
 from simswarm.report.knowledge import Periods
 
 FAILED_REQUESTS = "failed requests"

@@ -154,3 +154,10 @@ def _without(keys: Sequence[Key], common: Sequence[Key]) -> list[Key]:
         else:
             found.append(key)
     return found
+
+
+def phase_title(phase: str) -> str:
+    """Return a phase's commands without irrelevant flags."""
+    for flag in (" --detach", " --no-resolve-image", " --update-monitor 1s"):
+        phase = phase.replace(flag, "")
+    return phase if len(phase) <= 100 else phase[:97] + "…"

@@ -1,92 +1,25 @@
-"""Loads the two sides of a comparison, and runs a scenario with many seeds.
-
-The reference is a recording of a real swarm, or a bundle (a saved run, `.swrun`). The other side is
-a bundle, a sweep's folder or a scenario file.
-"""
+"""Reads the histories of real and simulated runs, and adapts a scenario to a real run."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from concurrent.futures import Executor
-from dataclasses import dataclass, replace
-from pathlib import Path
+from collections.abc import Iterable
+from dataclasses import replace
 
 import msgspec
 
 from simswarm.live.compare.history import History, Source
-from simswarm.live.compare.recorded import BLUR, read_recording
+from simswarm.live.compare.tolerances import BLUR
 from simswarm.live.compare.traced import USED_KINDS, read_trace
-from simswarm.report.figure import read_csv
-from simswarm.runner.executor import result_of
 from simswarm.runner.faults import expand
-from simswarm.runner.results.bundle import SUFFIX, Bundle
+from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.results.result import Json
 from simswarm.runner.results.run import Run
-from simswarm.runner.runner import play, require_swarm
+from simswarm.runner.runner import require_swarm
 from simswarm.scenario.grammar.durations import Fixed
-from simswarm.scenario.loading.load import load_locked, load_scenario
-from simswarm.scenario.loading.write import lock
+from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.model import Event, Scenario, actions
-from simswarm.scenario.text.files import read_text
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.worlds.sim.machine.images import entry_name
-
-SEEDS = range(1, 101)
-"""The default seeds."""
-SEEDS_PER_JOB = 5
-
-
-@dataclass(frozen=True)
-class ComparedRun:
-    """The run that is compared with the reference, and its scenario, to be run with more seeds."""
-
-    name: str
-    given: History | None
-    """The history of a bundle's run. None for a scenario file or a sweep."""
-    lock: str
-    """The scenario with all defaults filled in."""
-    seeds: Sequence[int]
-    result: Json | None = None
-    """The result of a bundle's run."""
-
-
-def open_reference(path: Path) -> tuple[list[History], Json | None]:
-    """Open a recording or a bundle, and return its runs, and the result if it is a bundle.
-
-    Raises:
-        ScenarioError: it is neither.
-    """
-    if path.suffix != SUFFIX:
-        return read_recording(path), None
-    bundle = Bundle(path)
-    return [of_bundle(bundle)], bundle.result
-
-
-def open_compared(path: Path) -> ComparedRun:
-    """Open the run, sweep or scenario that is compared with the reference.
-
-    Raises:
-        ScenarioError: it is not a bundle, sweep or scenario.
-    """
-    if path.is_dir():
-        return _sweep(path)
-    if path.suffix in (".yaml", ".yml"):
-        scenario = load_scenario(path, runnable=True)
-        require_swarm(scenario)
-        return ComparedRun(scenario.name, None, lock(scenario), SEEDS)
-    bundle = Bundle(path)
-    return ComparedRun(path.name, of_bundle(bundle), bundle.lock, SEEDS, bundle.result)
-
-
-def _sweep(folder: Path) -> ComparedRun:
-    locked, runs = folder / "scenario.lock.yaml", folder / "runs.csv"
-    if not locked.exists() or not runs.exists():
-        raise ScenarioError(f"{folder}: no sweep (or an unfinished one: let it finish)")
-    rows = read_csv(runs)
-    if len({row["cell"] for row in rows}) > 1:
-        raise ScenarioError(f"{folder}: a sweep of several cells; one is compared at a time")
-    seeds = tuple(int(row["seed"]) for row in rows)
-    return ComparedRun(folder.name, None, read_text(locked)[0], seeds)
 
 
 def of_bundle(bundle: Bundle) -> History:
@@ -154,25 +87,6 @@ def _without_pulls(event: Event) -> Event:
         for name, one in action.images.items()
     }
     return event.model_copy(update={event.verb: action.model_copy(update={"root": images})})
-
-
-def sample(lock: str, seeds: Sequence[int], pool: Executor) -> list[History]:
-    """Run a scenario once per seed, and return the histories in the order of the seeds.
-
-    Args:
-        lock: the scenario with all defaults filled in.
-        seeds: the seeds.
-        pool: runs the jobs.
-    """
-    chunks = [seeds[at : at + SEEDS_PER_JOB] for at in range(0, len(seeds), SEEDS_PER_JOB)]
-    jobs = [pool.submit(run_seeds, lock, chunk) for chunk in chunks]
-    return [history for job in jobs for history in result_of(job)]
-
-
-def run_seeds(lock: str, seeds: Sequence[int]) -> list[History]:
-    """Run a scenario once per seed, as one job of the pool."""
-    scenario = load_locked(lock)
-    return [of_run(play(scenario, seed=seed)) for seed in seeds]
 
 
 def of_run(run: Run) -> History:

@@ -9,8 +9,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from simswarm.live.compare.recorded import BLUR
-
+POLL = 2.0
+"""Maximum number of seconds between two polls on a busy machine."""
+BLUR = 0.5
+"""Precision in seconds: polling every 0.2 s on a busy machine."""
 SHARE = 0.1
 ROUNDING = 1e-6
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Literal, get_args
 
 from simswarm.live.compare.judging import ENOUGH, Row, as_text, compare
-from simswarm.live.compare.showing import phase_title
+from simswarm.live.compare.phases import phase_title
 from simswarm.live.compare.tolerances import TIMER
 from simswarm.live.validate.runs import REAL_COLUMNS, RealColumn, RealRun, Sample
 from simswarm.swarm.base.errors import ScenarioError

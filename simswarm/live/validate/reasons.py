@@ -77,7 +77,7 @@ def _other_times(samples: Sequence[Sample], runs: Sequence[RealRun]) -> Iterator
     simulated = [span for sample in samples for span in sample.spans]
     for quantity, words in OF_THE_MACHINE.items():
         if text := _contrast(simulated, runs, quantity, None):
-            yield f"{words} took {text}: simswarm calibrate writes such times into the scenario"
+            yield f"{words} took {text}: --calibrate FILE saves the scenario with such times"
     for image in sorted({span.image for span in simulated if span.image}):
         is_acted = any(image in run.stand_ins for run in runs)
         for quantity, words in OF_THE_IMAGE.items():
@@ -88,7 +88,7 @@ def _other_times(samples: Sequence[Sample], runs: Sequence[RealRun]) -> Iterator
                     "the machine was too busy for it; run your own image, or fewer hosts"
                 )
             elif text:
-                yield f"{image} {words} {text}: simswarm calibrate writes that into the scenario"
+                yield f"{image} {words} {text}: --calibrate FILE saves the scenario with that time"
 
 
 def _contrast(

@@ -10,7 +10,7 @@ from typing import Literal
 import msgspec
 
 from simswarm.live.compare.history import History
-from simswarm.live.compare.sides import SEEDS_PER_JOB, of_bundle, of_run
+from simswarm.live.compare.sides import of_bundle, of_run
 from simswarm.live.validate.spans import KINDS, Span, measure_spans
 from simswarm.runner.executor import result_of
 from simswarm.runner.expectations.checker import Verdict
@@ -20,6 +20,7 @@ from simswarm.runner.runner import measure_late_times, play
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.model.images import plain_name
 
+SEEDS_PER_JOB = 5
 RealColumn = Literal["live", "docker"]
 REAL_COLUMNS: tuple[RealColumn, ...] = ("live", "docker")
 

@@ -4,22 +4,21 @@ each caught."""
 import gzip
 import json
 from collections.abc import Callable
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from simswarm.cli.app import run
 from simswarm.live.compare.facts import Name, facts
 from simswarm.live.compare.history import History
 from simswarm.live.compare.judging import Comparison, compare
 from simswarm.live.compare.phases import shared_steps, split_into_phases
-from simswarm.live.compare.recorded import read_recording
-from simswarm.live.compare.sides import run_seeds
 from simswarm.live.compare.steps import Step
+from simswarm.live.validate.runs import simulate_here
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
+from simswarm.swarm.base.errors import ScenarioError
+from tools.recordings import read_recording
 
 ROOT = Path(__file__).resolve().parents[3]
 RECORDING = ROOT / "tests" / "data" / "recordings" / "c-worker-crash.jsonl.gz"
@@ -30,7 +29,8 @@ Records = list[dict[str, Any]]
 
 def played(seeds: range = SEEDS, **settings: Any) -> list[History]:
     named = {path.replace("__", "."): value for path, value in settings.items()}
-    return run_seeds(lock(load_scenario(SCENARIO, named, runnable=True)), seeds)
+    samples = simulate_here(lock(load_scenario(SCENARIO, named, runnable=True)), seeds)
+    return [sample.history for sample in samples]
 
 
 @pytest.fixture(scope="module")
@@ -54,7 +54,7 @@ def wrong(found: Comparison) -> set[str]:
 
 @pytest.mark.slow
 def test_recorded_and_simulated_worker_crash_are_the_same(simulated: list[History]) -> None:
-    found = compare(read_recording(RECORDING), simulated, simulated[0])
+    found = compare(read_recording(RECORDING), simulated)
     assert wrong(found) == set()
     assert found.same
     kinds = {row.name.kind for row in found.rows}
@@ -171,25 +171,15 @@ def test_other_settings_of_the_swarm_are_caught() -> None:
     assert "swarm: down after 'crash'" in wrong(found)
 
 
-@pytest.mark.slow
-def test_given_run_that_differs_from_every_seed_is_caught(simulated: list[History]) -> None:
-    given = simulated[0]
-    tasks = tuple(task for task in given.tasks if (task.service, task.slot) != ("web", "2"))
-    found = compare(read_recording(RECORDING), simulated, replace(given, tasks=tasks))
-    assert "web: at the end running" in wrong(found)
-
-
-def test_command_ends_in_code_1_on_a_difference(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    same = ["compare", str(RECORDING), str(SCENARIO), "--seeds", "1..2", "-j", "1"]
-    assert run(["--format", "json", *same]) == 0
-    answer = json.loads(capsys.readouterr().out)
-    assert answer["same"]
-    assert answer["facts"]
-    less = rewritten(tmp_path, lambda records: [one for one in records if "glob" not in str(one)])
-    assert run(["compare", str(less), *same[2:]]) == 1
-    assert "'create' of glob was simulated, not recorded" in capsys.readouterr().out
+def test_a_service_that_was_not_recorded_is_a_difference(tmp_path: Path) -> None:
+    simulated = played(range(1, 3))
+    report = compare(read_recording(RECORDING), simulated).to_json()
+    assert report["same"]
+    assert report["facts"]
+    less = rewritten(tmp_path, lambda records: [row for row in records if "glob" not in str(row)])
+    found = compare(read_recording(less), simulated)
+    assert not found.same
+    assert "'create' of glob was simulated, not recorded" in found.steps
 
 
 @pytest.mark.parametrize("took", [0.4, 5.0])
@@ -206,4 +196,5 @@ def test_leader_of_a_forced_cluster_belongs_to_that_command_however_slow(took: f
 def test_file_that_is_no_recording_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "no.jsonl"
     path.write_text('{"kind": "task"}\n')
-    assert run(["compare", str(path), str(SCENARIO)]) == 2
+    with pytest.raises(ScenarioError, match="no record of a swarm"):
+        read_recording(path)

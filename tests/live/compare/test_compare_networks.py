@@ -10,11 +10,11 @@ import pytest
 from simswarm.live.compare.judging import ENOUGH, compare
 from simswarm.live.compare.network_facts import network_facts, wrong_names
 from simswarm.live.compare.phases import Phase
-from simswarm.live.compare.recorded import read_recording
-from simswarm.live.compare.showing import summary
-from simswarm.live.compare.sides import run_seeds
+from simswarm.live.validate.runs import simulate_here
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
+from tools.fidelity import summary
+from tools.recordings import read_recording
 
 ROOT = Path(__file__).resolve().parents[3]
 RECORDINGS = ROOT / "tests" / "data" / "recordings"
@@ -25,7 +25,10 @@ SCALE_UP, SCALE_DOWN = 19.6, 28.3
 
 
 def simulate(seeds, settings=None):
-    return run_seeds(lock(load_scenario(SCENARIO, settings, runnable=True)), range(1, seeds + 1))
+    samples = simulate_here(
+        lock(load_scenario(SCENARIO, settings, runnable=True)), range(1, seeds + 1)
+    )
+    return [sample.history for sample in samples]
 
 
 @pytest.fixture(scope="module")
@@ -75,7 +78,7 @@ def lost_member(record):
 
 @pytest.mark.slow
 def test_recorded_and_simulated_names_are_the_same(simulated):
-    found = compare(read_recording(RECORDING), simulated, simulated[0])
+    found = compare(read_recording(RECORDING), simulated)
     assert (found.differences, found.steps) == ([], ())
 
 

@@ -133,13 +133,16 @@ def test_the_copy_runs_elsewhere_and_holds_no_secret(tmp_path, monkeypatch, caps
     real = posing(text="a.yaml")
     real.scenario = require_valid(*read("a.yaml", {}, keep_secrets=True)).scenario
     real.save("a.swrun")
-    assert run(["calibrate", "a.swrun", "--out", "far/away.yaml"]) == 0
+    options = ["--bundle", "a.swrun", "--columns", "live", "--calibrate", "far/away.yaml"]
+    assert run(["validate", "a.yaml", *options]) == 3  # There is no expectation to predict.
     assert "too few" in capsys.readouterr().out
     assert "hunter2" not in Path("far/away.yaml").read_text()
     assert simswarm.run("far/away.yaml").result["services"]["web"]["running"] == 1
 
 
-def test_a_simulated_bundle_is_refused(tmp_path, capsys):
+def test_a_simulated_bundle_is_refused(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    Path("a.yaml").write_text(UPDATE)
     path = simswarm.run(UPDATE, until="1s").save(tmp_path / "a.swrun")
-    assert run(["calibrate", str(path)]) == 2
+    assert run(["validate", "a.yaml", "--bundle", str(path), "--calibrate", "b.yaml"]) == 2
     assert "this run is simulated" in capsys.readouterr().err

@@ -1,6 +1,7 @@
-"""`validate` and `compare` on runs that pose as real ones: they say yes, and they can say no."""
+"""`validate` on runs that pose as real ones: it says yes, and it can say no."""
 
 import json
+import shlex
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -12,6 +13,7 @@ from simswarm.cli.app import run
 from simswarm.files.problems import Problem
 from simswarm.live import session
 from simswarm.live.compare.scenarios import compare_scenarios
+from simswarm.live.validate import calibration
 from simswarm.live.validate.runs import (
     RealRun,
     read_real_run,
@@ -148,7 +150,7 @@ def test_an_overloaded_machine_is_the_first_reason_for_a_miss(here):
 
 @pytest.mark.slow
 def test_the_command_answers_with_three_columns(played, capsys):
-    found = answer(capsys, 0, "--runs", "2")
+    found = answer(capsys, 0, "--runs", "2", "--calibrate", "measured.yaml")
     assert len(set(played)) == 4
     assert [len(found["bundles"][column]) for column in ("live", "docker")] == [2, 2]
     noticed = found["expectations"][0]
@@ -158,9 +160,8 @@ def test_the_command_answers_with_three_columns(played, capsys):
         run(["view", found["simulated_bundle"], found["bundles"]["live"][0], "--save", "a.html"])
         == 0
     )
-    capsys.readouterr()
-    assert run(["calibrate", "last", "--format", "json"]) == 0
-    assert len(json.loads(capsys.readouterr().out)["bundles"]) == 4
+    assert found["calibration"]["out"] == "measured.yaml"
+    assert "with the times of 4 real runs" in Path("measured.yaml").read_text()
 
 
 @pytest.mark.slow
@@ -255,23 +256,20 @@ def test_a_run_of_another_scenario_confirms_nothing(here, real_bundle, capsys):
     assert answer(capsys, 0, "--bundle", real)["other_settings"] == []
     for code, words in (
         (3, ["validate", "crash.yaml", "--bundle", "a.swrun", *FEW]),
-        (3, ["compare", "a.swrun", "crash.yaml", *FEW]),
-        (2, ["calibrate", real, "a.swrun"]),
+        (2, ["validate", "crash.yaml", "--bundle", "a.swrun", "--calibrate", "measured.yaml"]),
     ):
         assert run(words) == code
         assert "cluster.task_history: 4 in a.swrun, 5 in " in "".join(capsys.readouterr())
 
 
-@pytest.mark.parametrize(
-    "command", ["validate crash.yaml --bundle {}", "compare {} crash.yaml", "calibrate {}"]
-)
+@pytest.mark.parametrize("options", [(), ("--calibrate", "measured.yaml")])
 @pytest.mark.parametrize(
     ("part", "old", "new"),
     [("result.json", b'"pass"', b'"fail"'), ("meta.json", b"checksums", b"removed")],
 )
-def test_an_edited_real_run_is_refused(here, real_bundle, capsys, command, part, old, new):
+def test_an_edited_real_run_is_refused(here, real_bundle, capsys, options, part, old, new):
     edited = edit_bundle(real_bundle.path, part, lambda data: data.replace(old, new))
-    assert run(command.format(edited).split()) == 2
+    assert run(["validate", "crash.yaml", "--bundle", str(edited), *options]) == 2
     assert "can't be used as evidence" in capsys.readouterr().err
 
 
@@ -281,31 +279,48 @@ def test_a_bundle_with_other_expectations_is_refused(here, capsys):
     assert "other expectations" in capsys.readouterr().err
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
-    ("other", "code", "words"),
+    ("line", "message"),
     [
-        ("crash.yaml", 0, "simulated "),
-        ("same.swrun", 0, "docker "),
-        ("late.swrun", 1, "docker "),
+        ("validate crash.yaml --columns simulated,docker --bundle", "add the column live"),
+        ("trace --tla out --until 1s", "is a real run"),
     ],
 )
-def test_compare_judges_the_times_of_real_runs(here, capsys, other, code, words):
-    delay = "stack.services.web.deploy.restart_policy.delay"
-    posing(settings={delay: "2300ms"}).save("live.swrun")
-    posing("docker").save("same.swrun")
-    posing("docker", {delay: "5s"}).save("late.swrun")
-    assert run(["compare", "live.swrun", other, "--seeds", "1..20", "-j", "1"]) == code
-    lines = capsys.readouterr().out.splitlines()
-    (waited,) = (line for line in lines if "replacement had to wait" in line)
-    assert f"live 2.3   {words}" in waited
-    assert lines[-1].startswith("DIFFERENT" if code else "SAME")
+def test_options_that_cannot_use_a_real_run_refuse_it(here, real_bundle, capsys, line, message):
+    assert run([*line.split(), str(real_bundle.path)]) == 2
+    assert message in capsys.readouterr().err
 
 
 @pytest.mark.slow
-def test_compare_does_not_say_same_without_judging_times_or_after_a_lost_run(here, capsys):
-    posing().save("live.swrun")
+def test_a_timer_may_be_late_only_within_its_tolerance(here):
+    delay = "stack.services.web.deploy.restart_policy.delay"
+    near = saved(posing(settings={delay: "2300ms"}), here / "near.swrun")
+    late = saved(posing("docker", {delay: "5s"}), here / "late.swrun")
+    differences = validated([near, late]).differences
+    waits = [fact for fact in differences if "replacement had to wait" in fact.text]
+    assert [(fact.column, fact.decides) for fact in waits] == [("docker", True)]
+
+
+@pytest.mark.slow
+def test_a_lost_run_is_neither_predicted_nor_measured(here, capsys):
     posing("docker", undecided="the stream ended").save("lost.swrun")
-    assert run(["compare", "live.swrun", "crash.yaml", *FEW]) == 0
-    assert "TIMES NOT JUDGED" in capsys.readouterr().out
-    assert run(["compare", "lost.swrun", "live.swrun", *FEW]) == 3
+    found = answer(capsys, 3, "--bundle", "lost.swrun", "--calibrate", "measured.yaml")
+    assert (found["predicted"], found["calibration"]["out"]) == (None, None)
+    assert not Path("measured.yaml").exists()
+
+
+@pytest.mark.slow
+def test_calibration_without_a_file_is_no_success(here, real_bundle, capsys, monkeypatch):
+    monkeypatch.setattr(calibration, "calibrate", lambda *_: calibration.Calibration([], []))
+    found = answer(capsys, 3, "--bundle", str(real_bundle.path), "--calibrate", "measured.yaml")
+    assert found["predicted"] is True
+
+
+@pytest.mark.slow
+def test_the_suggested_command_calibrates_into_a_new_file(here, real_bundle, capsys):
+    Path("crash.yaml").rename("measured.yaml")
+    assert run(["validate", "measured.yaml", "--bundle", str(real_bundle.path), *FEW]) == 0
+    suggestion = capsys.readouterr().out.rpartition("measure     simswarm ")[2]
+    assert run([*shlex.split(suggestion), *FEW]) == 0
+    assert capsys.readouterr().out.endswith("simswarm validate measured-2.yaml\n")
+    assert load_scenario("measured-2.yaml").image(IMAGE).pull == Fixed(0)

@@ -1,7 +1,7 @@
 ------------------------------- MODULE RaftTrace -------------------------------
 (* Is a recorded run a behaviour of SwarmRaft?                                  *)
 (*                                                                              *)
-(* RunTrace (written by `simswarm export --to tla`) holds the run's events, in  *)
+(* RunTrace (written by `simswarm trace --tla DIR`) holds the run's events, in  *)
 (* order. Each names one action of SwarmRaft with all of its parameters; this   *)
 (* specification takes that action or none. So there is one behaviour at most,  *)
 (* and TLC either follows it to the end or stops ("Deadlock reached") at        *)

@@ -138,13 +138,13 @@ def test_events_outside_the_specification_are_refused() -> None:
         contents.head(Entry(1, 3, b"y", EntryKind.CONFIG))
 
 
-def test_export_writes_a_bundle_as_modules(tmp_path: Path) -> None:
+def test_trace_writes_a_bundle_as_modules(tmp_path: Path) -> None:
     from simswarm.runner.runner import play
 
     bundle = play(load_scenario(HEAD + RUNS["crashes"])).save(tmp_path / "x.swrun")
-    done = CliRunner().invoke(app, ["export", str(bundle), "--to", "tla"])
+    folder = tmp_path / "tla"
+    done = CliRunner().invoke(app, ["trace", str(bundle), "--tla", str(folder)])
     assert done.exit_code == 0, done.output
-    folder = tmp_path / "x.tla"
     assert sorted(path.name for path in folder.iterdir()) == [
         "RaftTrace.cfg",
         "RaftTrace.tla",
@@ -153,8 +153,6 @@ def test_export_writes_a_bundle_as_modules(tmp_path: Path) -> None:
     ]
     events = events_of("crashes")
     assert (folder / "RunTrace.tla").read_text().count("[a |-> ") == len(events)
-    refused = CliRunner().invoke(app, ["export", str(bundle), "--to", "pdf"])
-    assert refused.exit_code == 2
 
 
 # ── planted lies ──────────────────────────────────────────────────────────────────────────────

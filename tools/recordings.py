@@ -1,18 +1,20 @@
 """Reads recordings of a real swarm: one JSON object per line, with several runs in a file.
 
-These kinds are read: `cmd` (a docker command), `fault`, `task`, `task_gone`, `node`, `service`, and
-those of `networks.py`. Task states have exact times (`ts`); changes by orchestrators were seen
-by polling (`t`).
+These kinds are read: `cmd` (a docker command), `fault`, `task`, `task_gone`, `node`, `service`,
+`lookup`, `gossip`, `event`, `request` and `served`. Task states have exact times (`ts`); changes by
+orchestrators were seen by polling (`t`).
 """
 
 from __future__ import annotations
 
 import gzip
 import zlib
-from collections.abc import Iterable, Iterator
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
+from statistics import fmean, median
 from typing import Any
 
 import msgspec
@@ -26,7 +28,7 @@ from simswarm.live.compare.history import (
     UpdateChange,
     leader_changes,
 )
-from simswarm.live.compare.networks import recorded_networks
+from simswarm.live.compare.networks import Networks, Requests
 from simswarm.live.compare.steps import (
     ANSWER,
     END_CONTAINER,
@@ -35,12 +37,10 @@ from simswarm.live.compare.steps import (
     of_fault,
     steps_of_command,
 )
+from simswarm.live.compare.tolerances import BLUR, POLL
+from simswarm.report.knowledge import Periods
 from simswarm.swarm.base.errors import ScenarioError
 
-POLL = 2.0
-"""Maximum number of seconds between two polls on a busy machine."""
-BLUR = 0.5
-"""Precision in seconds: polling every 0.2 s on a busy machine."""
 POLLED = frozenset({"task", "node", "service"})
 ATTACHMENT = "attachment"
 """The service of the tasks that connect plain containers to a network."""
@@ -98,7 +98,7 @@ def _history(name: str, records: list[Record]) -> History:
         end=max(record["t"] for record in records),
         precision=BLUR,
         source="recorded",
-        networks=recorded_networks(seen),
+        networks=_read_networks(seen),
         labels=tuple(
             (record["t"], *change)
             for record in commands
@@ -214,3 +214,58 @@ def _updates(records: Iterable[Record]) -> Iterator[UpdateChange]:
             state[record["service"]] = now
             message = record.get("update_msg", "")
             yield UpdateChange(record["t"], record["service"], now[0], message)
+
+
+def _read_networks(records: Sequence[Record]) -> Networks:
+    """Read what the clients and gossip saw in one run."""
+    found = Networks(requests=_read_requests(records))
+    answers: dict[tuple[str, str], list[str]] = {}
+    groups: dict[str, list[str]] = {}
+    for record in records:
+        t = record["t"]
+        match record["kind"]:
+            case "lookup" if record["name"].startswith("tasks."):
+                host, service = record["client"], record["name"].removeprefix("tasks.")
+                _periods(found.watched, service, host).set(t, True)
+                answer = [task for task, _ in record["answer"]]
+                for task in (*answers.get((host, service), ()), *answer):
+                    _periods(found.listed, task, host).set(t, task in answer)
+                answers[host, service] = answer
+            case "gossip" if record.get("members"):
+                host = record["host"]
+                members = [name.partition("@")[0] for name in record["members"]]
+                for node in (*groups.get(host, ()), *members):
+                    found.absent.setdefault((host, node), Periods()).set(t, node not in members)
+                groups[host] = members
+            case "event" if record["action"] == "die" and "task" in record:
+                found.died.setdefault(record["task"], t)
+            case "fault" if of_fault(t, record["action"], record["host"]).verb == "crash":
+                groups.pop(record["host"], None)
+                for by_host in (*found.watched.values(), *found.listed.values()):
+                    by_host.get(record["host"], Periods()).set(t, False)
+    return found
+
+
+def _read_requests(records: Sequence[Record]) -> dict[str, Requests]:
+    sent: dict[str, dict[str, Counter[int]]] = {}
+    failed: dict[str, list[float]] = {}
+    for record in records:
+        if record["kind"] in ("served", "request"):
+            by_second = sent.setdefault(record["name"], {}).setdefault(record["client"], Counter())
+            by_second[int(record["t"])] += record.get("ok", 1)
+            if record["kind"] == "request" and not record["result"].startswith("answered by"):
+                failed.setdefault(record["name"], []).append(record["t"])
+    return {
+        service: Requests(sum(map(_rate, clients.values())), tuple(failed.get(service, ())))
+        for service, clients in sent.items()
+    }
+
+
+def _rate(by_second: Counter[int]) -> float:
+    """Return a client's requests per second, without seconds in which it started or stopped."""
+    usual = median(by_second.values())
+    return fmean(count for count in by_second.values() if count >= usual - 1)
+
+
+def _periods(table: dict[str, dict[str, Periods]], subject: str, host: str) -> Periods:
+    return table.setdefault(subject, {}).setdefault(host, Periods())

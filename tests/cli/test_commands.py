@@ -1,0 +1,63 @@
+"""The list of commands, and options that exclude each other."""
+
+import re
+
+import pytest
+
+from simswarm.cli.app import run
+
+
+def test_help_lists_the_commands_in_four_groups(capsys):
+    assert run(["--help"]) == 0
+    sections = re.findall(r"^(\w.*):\n((?:  .*\n)+)", capsys.readouterr().out, re.MULTILINE)
+    listed = {title: re.findall(r"^  (\w+)", body, re.MULTILINE) for title, body in sections}
+    assert listed == {
+        "Options": [],
+        "Your stack": ["audit", "plan", "init", "check"],
+        "One run": ["demo", "run", "replay", "view", "explain", "trace", "diff"],
+        "Many runs": ["sweep", "plot", "sensitivity", "hunt", "shrink", "lab"],
+        "With Docker": ["validate", "live", "serve", "doctor"],
+    }
+
+
+@pytest.mark.parametrize(
+    ("line", "hint"),
+    [
+        ("compare a b", "validate SCENARIO --bundle"),
+        ("calibrate last", "validate SCENARIO --calibrate"),
+        ("export last --to tla", "trace BUNDLE --tla"),
+        ("schema", "check --schema"),
+        ("valdate", "Did you mean 'validate'?"),
+    ],
+)
+def test_an_unknown_command_gets_the_right_hint(line, hint, capsys):
+    assert run(line.split()) == 2
+    error = capsys.readouterr().err
+    assert "No such command" in error
+    assert hint in error
+    assert error.count("Did you mean") == hint.count("Did you mean")
+
+
+@pytest.mark.parametrize(
+    ("line", "message"),
+    [
+        ("check --schema a.yaml --explain E110", "leave out a.yaml, --explain"),
+        ("check --schema --env A=1 --env-file a.env", "leave out --env, --env-file"),
+        ("check --schema --format junit", "leave out --format junit"),
+        ("check --explain E110 a.yaml", "leave out a.yaml"),
+        ("trace last --tla out --kind x --node m1 --since 0s", "leave out --kind, --node, --since"),
+        ("validate a.yaml --bundle last --on far --runs 2", "leave out --on, --runs"),
+        ("validate a.yaml --bundle last --allow-privileges", "leave out --allow-privileges"),
+        ("validate a.yaml --columns simulated --bundle last", "leave out --bundle"),
+        ("validate a.yaml --columns simulated --calibrate b.yaml", "leave out --calibrate"),
+        ("validate leader-crash --calibrate last", "name saved runs with --bundle"),
+        ("validate leader-crash --calibrate b.yaml --out b.yaml", "choose different paths"),
+    ],
+)
+def test_conflicting_options_are_refused_before_any_work(
+    line, message, tmp_path, monkeypatch, capsys
+):
+    monkeypatch.chdir(tmp_path)
+    assert run(line.split()) == 2
+    assert message in capsys.readouterr().err
+    assert list(tmp_path.iterdir()) == []
