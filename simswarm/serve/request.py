@@ -71,7 +71,7 @@ class SwarmRequest(ABC):
     # ── parameters ───────────────────────────────────────────────────────────────────────────
 
     def body(self, kind: str) -> Json:
-        """Decode the body as a type of `bodies.py`."""
+        """Decode the body as a struct of `go_structs.py`."""
         text = self.content.decode(errors="replace")
         if self.api.newest >= 42:
             return read_json(text, kind)

@@ -59,7 +59,7 @@ def without_empty(value):
 def test_the_simulation_gets_every_setting_that_answers_show():
     """Answers repeat a spec as it was sent, which would hide a field that is lost on the way."""
     bodies = [
-        decode(exchange["request_body"], "ServiceSpec")
+        decode(exchange["request_body"], "swarm.ServiceSpec")
         for record in records()
         for exchange in record["exchanges"]
         if exchange["method"] == "POST"

@@ -27,7 +27,7 @@ def test_an_engine_accepts_its_own_range_of_versions(engine, oldest, newest):
 
 
 def stored(engine, body):
-    accepted = as_accepted(decode(body, "ServiceSpec"), api_of(engine))
+    accepted = as_accepted(decode(body, "swarm.ServiceSpec"), api_of(engine))
     return spec_json(service_spec(accepted))["TaskTemplate"]
 
 

@@ -49,7 +49,7 @@ def _time(item: Json, key: str) -> Instant | None:
 
 def read_service_spec(body: Json) -> specs.ServiceSpec:
     """Convert a service's spec."""
-    return service_spec(decode(body, "ServiceSpec"))
+    return service_spec(decode(body, "swarm.ServiceSpec"))
 
 
 def read_service(item: Json) -> objects.Service:
@@ -161,7 +161,7 @@ def _description(given: Json) -> objects.NodeDescription | None:
         given["Hostname"],
         platform.get("OS", ""),
         platform.get("Architecture", ""),
-        read_resources(decode(given.get("Resources"), "Resources")),
+        read_resources(decode(given.get("Resources"), "swarm.Resources")),
         engine.get("EngineVersion", ""),
         labels(engine.get("Labels") or {}),
         tuple((one["Type"], one["Name"]) for one in engine.get("Plugins") or ()),

@@ -2,7 +2,7 @@
 
 Unknown keys are ignored, keys match in any case, and null is the zero value. The result has the
 form in which dockerd writes the value back: zero values are left out, except for pointers (`*`)
-that were given and fields that are always written (`!`).
+that were given and fields that are always written (`!` in `go_structs.py`).
 
 Source: Docker Engine API 1.41 to 1.52; `versions.py` drops the fields that are too new.
 """
@@ -17,124 +17,31 @@ from functools import cache
 from typing import Any, NoReturn
 
 from simswarm.docker.api.errors import ApiError
+from simswarm.docker.api.go_structs import MAP, STRUCTS, fields_of
 from simswarm.docker.api.object_json import Json
 
-_TYPES = {
-    "ServiceSpec": "Name Labels:map! TaskTemplate:TaskSpec! Mode:ServiceMode! "
-    "UpdateConfig:*UpdateConfig RollbackConfig:*UpdateConfig Networks:[]NetworkAttachmentConfig "
-    "EndpointSpec:*EndpointSpec",
-    "TaskSpec": "ContainerSpec:*ContainerSpec Resources:*ResourceRequirements "
-    "RestartPolicy:*RestartPolicy Placement:*Placement Networks:[]NetworkAttachmentConfig "
-    "LogDriver:*Driver ForceUpdate:uint64! Runtime",
-    "ContainerSpec": "Image Labels:map Command:[]string Args:[]string Hostname Env:[]string Dir "
-    "User Groups:[]string Privileges:*Privileges Init:*bool StopSignal TTY:bool OpenStdin:bool "
-    "ReadOnly:bool Mounts:[]Mount StopGracePeriod:*int64 Healthcheck:*HealthConfig Hosts:[]string "
-    "DNSConfig:*DNSConfig Secrets:[]SecretReference Configs:[]ConfigReference Isolation "
-    "Sysctls:map CapabilityAdd:[]string CapabilityDrop:[]string Ulimits:[]Ulimit "
-    "OomScoreAdj:int64",
-    "Privileges": "CredentialSpec:*CredentialSpec! SELinuxContext:*SELinuxContext! "
-    "Seccomp:*SeccompOpts AppArmor:*AppArmorOpts NoNewPrivileges:*bool",
-    "SeccompOpts": "Mode Profile:bytes",
-    "AppArmorOpts": "Mode",
-    "CredentialSpec": "Config! File! Registry!",
-    "SELinuxContext": "Disable:bool! User! Role! Type! Level!",
-    "Mount": "Type Source Target ReadOnly:bool BindOptions:*BindOptions "
-    "VolumeOptions:*VolumeOptions TmpfsOptions:*TmpfsOptions",
-    "BindOptions": "Propagation NonRecursive:bool",
-    "VolumeOptions": "NoCopy:bool Labels:map Subpath DriverConfig:*Driver",
-    "TmpfsOptions": "SizeBytes:int64 Mode:uint32 Options:[][]string",
-    "Driver": "Name Options:map",
-    "HealthConfig": "Test:[]string Interval:int64 Timeout:int64 StartPeriod:int64 "
-    "StartInterval:int64 Retries:int",
-    "DNSConfig": "Nameservers:[]string Search:[]string Options:[]string",
-    "SecretReference": "File:*FileTarget! SecretID! SecretName!",
-    "ConfigReference": "File:*FileTarget Runtime:*Empty ConfigID! ConfigName!",
-    "FileTarget": "Name! UID! GID! Mode:uint32!",
-    "Ulimit": "Name! Hard:int64! Soft:int64!",
-    "ResourceRequirements": "Limits:*Limit Reservations:*Resources SwapBytes:*int64 "
-    "MemorySwappiness:*int64",
-    "Limit": "NanoCPUs:int64 MemoryBytes:int64 Pids:int64",
-    "Resources": "NanoCPUs:int64 MemoryBytes:int64 GenericResources:[]GenericResource",
-    "GenericResource": "NamedResourceSpec:*NamedResource DiscreteResourceSpec:*DiscreteResource",
-    "NamedResource": "Kind Value",
-    "DiscreteResource": "Kind Value:int64",
-    "RestartPolicy": "Condition Delay:*int64 MaxAttempts:uint64! Window:*int64",
-    "Placement": "Constraints:[]string Preferences:[]PlacementPreference MaxReplicas:uint64 "
-    "Platforms:[]Platform",
-    "PlacementPreference": "Spread:*SpreadOver",
-    "SpreadOver": "SpreadDescriptor!",
-    "Platform": "Architecture OS",
-    "NetworkAttachmentConfig": "Target! Aliases:[]string DriverOpts:map",
-    "ServiceMode": "Replicated:*ReplicatedService Global:*Empty ReplicatedJob:*ReplicatedJob "
-    "GlobalJob:*Empty",
-    "ReplicatedService": "Replicas:*uint64",
-    "ReplicatedJob": "MaxConcurrent:*uint64 TotalCompletions:*uint64",
-    "Empty": "",
-    "UpdateConfig": "Parallelism:uint64! Delay:int64 FailureAction Monitor:int64 "
-    "MaxFailureRatio:float32! Order",
-    "EndpointSpec": "Mode Ports:[]PortConfig",
-    "PortConfig": "Name Protocol TargetPort:uint32 PublishedPort:uint32 PublishMode",
-    "NodeSpec": "Name! Labels:map! Role! Availability!",
-    "SecretSpec": "Name! Labels:map! Data:bytes! Driver:*Driver Templating:*Driver",
-    "ConfigSpec": "Name! Labels:map! Data:bytes! Templating:*Driver",
-    "Spec": "Name Labels:map! Orchestration:OrchestrationConfig! Raft:RaftConfig! "
-    "Dispatcher:DispatcherConfig! CAConfig:CAConfig! TaskDefaults:TaskDefaults! "
-    "EncryptionConfig:EncryptionConfig!",
-    "OrchestrationConfig": "TaskHistoryRetentionLimit:*int64",
-    "RaftConfig": "SnapshotInterval:uint64 KeepOldSnapshots:uint64! "
-    "LogEntriesForSlowFollowers:uint64 ElectionTick:int! HeartbeatTick:int!",
-    "DispatcherConfig": "HeartbeatPeriod:int64",
-    "CAConfig": "NodeCertExpiry:int64 ExternalCAs:[]ExternalCA SigningCACert SigningCAKey "
-    "ForceRotate:uint64",
-    "ExternalCA": "Protocol! URL! Options:map CACert!",
-    "TaskDefaults": "LogDriver:*Driver",
-    "EncryptionConfig": "AutoLockManagers:bool!",
-    "InitRequest": "ListenAddr! AdvertiseAddr! DataPathAddr! DataPathPort:uint32 Spec:Spec! "
-    "ForceNewCluster:bool AutoLockManagers:bool Availability DefaultAddrPool:*[]string "
-    "SubnetSize:uint32",
-    "JoinRequest": "ListenAddr! AdvertiseAddr! DataPathAddr! RemoteAddrs:[]string! JoinToken! "
-    "Availability",
-    "UnlockRequest": "UnlockKey!",
-    "NetworkCreateRequest": "Name! CheckDuplicate:bool Driver! Scope! EnableIPv6:bool! IPAM:*IPAM "
-    "Internal:bool! Attachable:bool! Ingress:bool! ConfigOnly:bool! ConfigFrom:ConfigSource! "
-    "Options:map! Labels:map! EnableIPv4:*bool",
-    "IPAM": "Driver Options:*map Config:[]IPAMConfig",
-    "IPAMConfig": "Subnet! IPRange Gateway AuxiliaryAddresses:map",
-    "ConfigSource": "Network!",
-    "NetworkConnect": "Container! EndpointConfig:EndpointSettings!",
-    "EndpointSettings": "IPAMConfig:*EndpointIPAMConfig Links:[]string Aliases:[]string "
-    "MacAddress DriverOpts:map GwPriority:int",
-    "EndpointIPAMConfig": "IPv4Address IPv6Address LinkLocalIPs:[]string",
-    "ContainerConfig": "Image! Hostname! Entrypoint:[]string! Cmd:[]string! Env:[]string! "
-    "Labels:map! Tty:bool! OpenStdin:bool! StdinOnce:bool! HostConfig:HostConfig! "
-    "NetworkingConfig:NetworkingConfig!",
-    "HostConfig": "NetworkMode AutoRemove:bool! RestartPolicy:ContainerRestart! Isolation! "
-    "Dns:*[]string DnsOptions:*[]string DnsSearch:*[]string Devices:*[]Device "
-    "BlkioWeightDevice:*[]WeightDevice BlkioDeviceReadBps:*[]ThrottleDevice "
-    "BlkioDeviceWriteBps:*[]ThrottleDevice BlkioDeviceReadIOps:*[]ThrottleDevice "
-    "BlkioDeviceWriteIOps:*[]ThrottleDevice Binds:*[]string Mounts:[]Mount",
-    "ContainerRestart": "Name! MaximumRetryCount:int!",
-    "Device": "PathOnHost! PathInContainer! CgroupPermissions!",
-    "WeightDevice": "Path! Weight:uint32!",
-    "ThrottleDevice": "Path! Rate:uint64!",
-    "NetworkingConfig": "EndpointsConfig:map[string]EndpointSettings!",
-    "ExecConfig": "Cmd:[]string! Env:[]string! Tty:bool! AttachStdin:bool! AttachStdout:bool! "
-    "AttachStderr:bool!",
-    "ExecStartCheck": "Detach:bool!",
-    "VolumeCreateBody": "Name Driver DriverOpts:map! Labels:map! "
-    "ClusterVolumeSpec:*ClusterVolumeSpec",
-    "VolumeUpdateBody": "Spec:ClusterVolumeSpec!",
-    "ClusterVolumeSpec": "Group! AccessMode:*AccessMode Availability! "
-    "AccessibilityRequirements:*TopologyRequirement CapacityRange:*CapacityRange "
-    "Secrets:[]VolumeSecret!",
-    "AccessMode": "Scope! Sharing! MountVolume:*TypeMount BlockVolume:*Empty",
-    "TypeMount": "FsType MountFlags:[]string",
-    "TopologyRequirement": "Requisite:[]Topology Preferred:[]Topology",
-    "Topology": "Segments:map!",
-    "CapacityRange": "RequiredBytes:int64! LimitBytes:int64!",
-    "VolumeSecret": "Key! Secret!",
+_BASIC_TYPES = {"time.Duration": "int64", "fs.FileMode": "uint32"}
+_DECODED_AS = {
+    # Older engines lack this field, so it is written only if it was given.
+    ("swarm.Privileges", "NoNewPrivileges"): "*bool",
+    # dockerd writes 0 for a missing limit.
+    ("swarm.RestartPolicy", "MaxAttempts"): "uint64",
+    # dockerd tells an empty map from a missing map.
+    ("network.IPAM", "Options"): f"*{MAP}string",
 }
-"""The fields of each struct, as `Name:type`. The default type is `string`."""
+_NAMES_IN_ERRORS = {
+    "swarm.SecretReferenceFileTarget": "FileTarget",
+    "swarm.ConfigReferenceFileTarget": "FileTarget",
+    "swarm.ConfigReferenceRuntimeTarget": "Empty",
+    "swarm.NamedGenericResource": "NamedResource",
+    "swarm.DiscreteGenericResource": "DiscreteResource",
+    "swarm.GlobalService": "Empty",
+    "swarm.GlobalJob": "Empty",
+    "volume.TypeBlock": "Empty",
+    "volume.Secret": "VolumeSecret",
+    "network.ConfigReference": "ConfigSource",
+}
+"""The structs for which simswarm's errors don't use the name that they have in Go."""
 _INTEGERS = {
     "int": range(-(2**63), 2**63),
     "int64": range(-(2**63), 2**63),
@@ -143,6 +50,7 @@ _INTEGERS = {
     "uint64": range(2**64),
 }
 _ZEROS = {"string": "", "bytes": "", "bool": False, "float32": 0} | dict.fromkeys(_INTEGERS, 0)
+_NAMED_TYPE = re.compile(r"\w+\.(\w+)")
 _JSON_NAMES: Mapping[type, str] = {dict: "object", list: "array", str: "string", bool: "bool"}
 _SYNTAX_ERRORS = {
     "Expecting value": "looking for beginning of value",
@@ -150,7 +58,6 @@ _SYNTAX_ERRORS = {
     "Expecting ':'": "after object key",
     "Expecting ','": "after object key:value pair",
 }
-_MAP = "map[string]"
 
 
 def parse_json(text: str) -> Any:
@@ -205,12 +112,11 @@ def decode(value: Any, kind: str, struct: str = "", path: str = "") -> Any:
         return None if value is None else decode(value, kind[1:], struct, path)
     if value is None:
         value = [] if kind.startswith("[]") else _ZEROS.get(kind, {})
-    kind = f"{_MAP}string" if kind == "map" else kind
     match value:
-        case dict() if kind in _TYPES:
+        case dict() if kind in STRUCTS:
             return _decode_struct(value, kind, path)
-        case dict() if kind.startswith(_MAP):
-            inner = kind.removeprefix(_MAP)
+        case dict() if kind.startswith(MAP):
+            inner = kind.removeprefix(MAP)
             return {_valid(key): decode(value[key], inner, struct, path) for key in sorted(value)}
         case list() if kind.startswith("[]"):
             return [decode(item, kind[2:], struct, path) for item in value]
@@ -226,8 +132,8 @@ def decode(value: Any, kind: str, struct: str = "", path: str = "") -> Any:
         case int() | float() if kind == "float32" and abs(value) < 1e38:
             return value
     found = _JSON_NAMES.get(type(value), f"number {value}" if kind in _INTEGERS else "number")
-    place = f"struct field {struct}{path}" if path else "value"
-    wanted = f"swarm.{kind}" if kind in _TYPES else kind
+    place = f"struct field {_shorten(struct)}{path}" if path else "value"
+    wanted = f"swarm.{_shorten(kind)}" if kind in STRUCTS else _shorten(kind)
     raise ApiError(400, f"json: cannot unmarshal {found} into Go {place} of type {wanted}")
 
 
@@ -243,11 +149,31 @@ def _decode_struct(value: Json, struct: str, path: str) -> Json:
 
 @cache
 def _fields(struct: str) -> list[tuple[str, str, bool]]:
-    fields = []
-    for text in _TYPES[struct].split():
-        name, _, kind = text.removesuffix("!").partition(":")
-        fields.append((name, kind or "string", text.endswith("!")))
+    """Return the key and type of each field to decode, and whether it is always written."""
+    fields: list[tuple[str, str, bool]] = []
+    for field in fields_of(struct):
+        if not field.key:
+            fields += [
+                (key, kind, always or field.is_always_written)
+                for key, kind, always in _fields(field.type)
+            ]
+        elif not field.is_ignored:
+            kind = _DECODED_AS.get((struct, field.name)) or _simplify(field.type)
+            fields.append((field.key, kind, field.is_always_written))
     return fields
+
+
+def _simplify(kind: str) -> str:
+    """Replace named scalars by their basic types, and lists of pointers by lists of values."""
+    named = _NAMED_TYPE.search(kind)
+    if named and named[0] not in STRUCTS:
+        kind = kind.replace(named[0], _BASIC_TYPES.get(named[0], "string"))
+    return kind.replace("[]*", "[]").replace("[]uint8", "bytes")
+
+
+def _shorten(kind: str) -> str:
+    """Return a type as errors quote it, without its package."""
+    return _NAMED_TYPE.sub(lambda named: _NAMES_IN_ERRORS.get(named[0], named[1]), kind)
 
 
 def _valid(text: str) -> str:

@@ -62,7 +62,7 @@ def with_defaults(body: Json) -> Json:
     for key in ("UpdateConfig", "RollbackConfig"):
         body.setdefault(key, {"Parallelism": 1, "FailureAction": "pause", "Order": "stop-first"})
         body[key].setdefault("Monitor", UPDATE_MONITOR)
-    return dict(decode(body, "ServiceSpec"))
+    return dict(decode(body, "swarm.ServiceSpec"))
 
 
 def as_accepted(body: Json, api: Api) -> Json:

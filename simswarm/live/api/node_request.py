@@ -99,7 +99,7 @@ async def _inspect_network(request: SwarmRequest) -> Json:
 
 
 async def _create_network(request: SwarmRequest) -> Response:
-    body = request.body("NetworkCreateRequest")
+    body = request.body("request.NetworkCreateRequest")
     if body["Driver"] != OVERLAY:
         raise ApiError(501, "A live swarm of simswarm's nodes has only overlay networks.")
     created = await request.ask(control.CreateNetwork(network_spec(body)), control.NetworkResult)

@@ -106,7 +106,8 @@ class LiveApi:
         return NodeRequest(http, self._state, name, path, api, content, ref, self._fleet, turns)
 
     async def _prepare_service(self, content: bytes) -> None:
-        spec = service_spec(decode(parse_json(content.decode(errors="replace")), "ServiceSpec"))
+        body = parse_json(content.decode(errors="replace"))
+        spec = service_spec(decode(body, "swarm.ServiceSpec"))
         container = spec.task.container
         if asked := privileges(container.options, container_mounts(container)):
             if not self._allow_privileges:
@@ -135,7 +136,7 @@ class LiveApi:
 def _with_mtu_of_lan(content: bytes) -> bytes:
     """Limit the MTU in a request for an overlay network: Docker assumes that of Ethernet."""
     body = parse_json(content.decode(errors="replace"))
-    spec = network_spec(decode(body, "NetworkCreateRequest"))
+    spec = network_spec(decode(body, "request.NetworkCreateRequest"))
     if body.get("Driver") != OVERLAY or spec.config_from:
         return content
     options = (body.get("Options") or {}) | {MTU_OPTION: str(min(spec.mtu, MTU))}

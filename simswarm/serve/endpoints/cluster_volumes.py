@@ -102,7 +102,7 @@ def _spec(body: Json) -> VolumeSpec:
 
 
 async def _create(request: ApiRequest) -> Any:
-    body = request.body("VolumeCreateBody")
+    body = request.body("request.VolumeCreateBody")
     if request.api.asked < 42 or "ClusterVolumeSpec" not in body:
         return await LOCAL["POST /volumes/create"](request)
     volume = (await request.ask(control.CreateVolume(_spec(body)), control.VolumeResult)).volume
@@ -117,7 +117,7 @@ async def _update(request: ApiRequest) -> None:
     if request.node.manager is None:
         text = "volume update only valid for cluster volumes, but swarm is unavailable"
         raise ApiError(503, text)
-    version, body = request.object_version("swarm object"), request.body("VolumeUpdateBody")
+    version, body = request.object_version("swarm object"), request.body("request.VolumeUpdateBody")
     spec = resolve("volume", request.ref, await _all(request)).spec
     wanted = _AVAILABILITY.get(body["Spec"]["Availability"], spec.availability)
     update = control.UpdateVolume(request.ref, version, replace(spec, availability=wanted))

@@ -172,7 +172,7 @@ def _mounts(host_config: Json) -> tuple[ContainerMount, ...]:
 
 
 async def _create(request: ApiRequest) -> Response:
-    body, daemon = request.body("ContainerConfig"), request.daemon
+    body, daemon = request.body("request.ContainerConfig"), request.daemon
     id, image, host_config = daemon.new_id(), body["Image"], body["HostConfig"]
     name = request.query("name").removeprefix("/") or f"container_{id[:8]}"
     if not re.fullmatch(r"[a-zA-Z0-9][a-zA-Z0-9_.-]+", name):

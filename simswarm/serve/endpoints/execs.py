@@ -24,7 +24,7 @@ CANNOT_EXECUTE = 126
 
 
 async def _create(request: ApiRequest) -> Response:
-    body, execs = request.body("ExecConfig"), request.daemon.execs
+    body, execs = request.body("request.ExecConfig"), request.daemon.execs
     if not body["Cmd"]:
         raise ApiError(400, "No exec command specified")
     container, id = find_running(request, request.ref), request.daemon.new_id()
@@ -60,7 +60,7 @@ async def _resize(request: ApiRequest) -> None:
 
 
 async def _start(request: ApiRequest) -> Response:
-    body, found = request.body("ExecStartCheck"), _find(request)
+    body, found = request.body("request.ExecStartCheck"), _find(request)
     container = find_running(request, found["ContainerID"])
     if found["Running"] or found["ExitCode"] is not None:
         raise ApiError(409, f"Error: Exec command {request.ref} has already run")

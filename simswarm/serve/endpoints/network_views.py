@@ -83,7 +83,9 @@ def local_networks(request: ApiRequest) -> list[Json]:
     for name, body in _BUILT_IN.items():
         id = long_id(request.name, name)
         if id not in request.daemon.networks and (name in PREDEFINED or _load_balancers(request)):
-            add_local_network(request, id, decode(body | {"Name": name}, "NetworkCreateRequest"))
+            add_local_network(
+                request, id, decode(body | {"Name": name}, "request.NetworkCreateRequest")
+            )
     networks = request.daemon.networks.values()
     return [network | {"Created": request.timestamp(network["Created"])} for network in networks]
 

@@ -121,7 +121,7 @@ def _check_name(request: ApiRequest, body: Json, known: list[Json]) -> None:
 
 
 async def _create(request: ApiRequest) -> Response:
-    body = request.body("NetworkCreateRequest")
+    body = request.body("request.NetworkCreateRequest")
     driver, known = body["Driver"], await views.visible_networks(request)
     _check_name(request, body, known)
     if request.api.asked < 48:
@@ -223,7 +223,7 @@ async def _prune(request: ApiRequest) -> Json:
 
 
 async def _connect(request: ApiRequest) -> None:
-    body = request.body("NetworkConnect")
+    body = request.body("request.NetworkConnect")
     container = find_container(request, body["Container"])
     network = await views.find_network(request, request.ref, to_attach=True)
     if network["Name"] in views.endpoints_of(request, container):
@@ -244,7 +244,7 @@ def check_attachable(network: Json) -> None:
 
 
 async def _disconnect(request: ApiRequest) -> None:
-    container = find_container(request, request.body("NetworkConnect")["Container"])
+    container = find_container(request, request.body("request.NetworkConnect")["Container"])
     name = (await views.find_network(request, request.ref))["Name"]
     if name not in views.endpoints_of(request, container):
         raise ApiError(500, f"container {container.state.id} is not connected to network {name}")

@@ -58,7 +58,7 @@ async def _inspect(request: SwarmRequest) -> Json:
 
 
 async def _update(request: SwarmRequest) -> None:
-    body, version = request.body("NodeSpec"), request.object_version("node")
+    body, version = request.body("swarm.NodeSpec"), request.object_version("node")
     request.require_manager()
     role = enum_field(body, "Role", NodeRole.WORKER, 'invalid Role: "{}"', any_case=True)
     spec = NodeSpec(body["Name"], labels(body["Labels"]), role, availability=availability_of(body))

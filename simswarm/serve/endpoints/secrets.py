@@ -34,7 +34,7 @@ def _json(request: SwarmRequest, item: SecretOrConfig) -> Json:
 
 
 def _spec(kind: SecretOrConfigKind, request: SwarmRequest) -> SecretOrConfigSpec:
-    body = request.body(f"{kind.title()}Spec")
+    body = request.body(f"swarm.{kind.title()}Spec")
     if "Driver" in body and "Name" not in body["Driver"]:
         raise api_error(rpc_error("invalid argument", "secret driver must have a name"))
     driver, templating = (body.get(key, {}).get("Name", "") for key in ("Driver", "Templating"))

@@ -137,7 +137,7 @@ async def _remember(request: SwarmRequest, service: Service, body: Json) -> None
             state.specs = {key: spec for key, spec in state.specs.items() if key in used}
             state.prune_specs_at = 2 * len(state.specs) + 100
     named = body | {"Name": service.spec.name}
-    state.specs[service.id, service.spec_version] = decode(named, "ServiceSpec")
+    state.specs[service.id, service.spec_version] = decode(named, "swarm.ServiceSpec")
 
 
 async def _used_spec_versions(request: SwarmRequest) -> set[tuple[str, int | None]]:
@@ -149,7 +149,7 @@ async def _used_spec_versions(request: SwarmRequest) -> set[tuple[str, int | Non
 
 
 async def _create(request: SwarmRequest) -> Response:
-    body = request.body("ServiceSpec")
+    body = request.body("swarm.ServiceSpec")
     spec, warnings = await _prepare(request, body)
     created = await request.ask(control.CreateService(spec, name_it=True), control.ServiceResult)
     await _remember(request, created.service, body)
@@ -158,7 +158,7 @@ async def _create(request: SwarmRequest) -> Response:
 
 
 async def _update(request: SwarmRequest) -> Json:
-    body, version = request.body("ServiceSpec"), request.object_version("service")
+    body, version = request.body("swarm.ServiceSpec"), request.object_version("service")
     spec, warnings = await _prepare(request, body)
     service = await find_service(request, request.ref)
     if request.query("registryAuthFrom") not in ("", "spec", "previous-spec"):
@@ -169,7 +169,7 @@ async def _update(request: SwarmRequest) -> Json:
         raise ApiError(500, f"unrecognized rollback option {rollback}")
     spec = replace(spec, name=spec.name or service.id)  # dockerd makes one up, which is a new one
     update = control.UpdateService(service.id, version, spec, rollback == "previous")
-    shown = decode(_json(request, service)["Spec"], "ServiceSpec")
+    shown = decode(_json(request, service)["Spec"], "swarm.ServiceSpec")
     if body.get("Networks") != shown.get("Networks") and (
         body["TaskTemplate"].get("Networks") == shown["TaskTemplate"].get("Networks")
     ):

@@ -51,7 +51,8 @@ _UNKNOWN_CLUSTER = {
     "Version": {},
     "CreatedAt": NEVER,
     "UpdatedAt": NEVER,
-    "Spec": decode({}, "Spec") | {"Labels": None, "Raft": {"ElectionTick": 0, "HeartbeatTick": 0}},
+    "Spec": decode({}, "swarm.Spec")
+    | {"Labels": None, "Raft": {"ElectionTick": 0, "HeartbeatTick": 0}},
     "TLSInfo": {},
     "RootRotationInProgress": False,
     "DefaultAddrPool": None,
@@ -110,7 +111,7 @@ def _json(request: ApiRequest, cluster: Cluster) -> Json:
     spec["CAConfig"]["ForceRotate"] = cluster.spec.force_rotation
     pool = cluster.spec.address_pool
     return request.metadata(cluster) | {
-        "Spec": decode(spec, "Spec"),
+        "Spec": decode(spec, "swarm.Spec"),
         "TLSInfo": trust_json(TLSInfo(root.certificate, key_id_of(root.certificate))),
         "RootRotationInProgress": root.rotation is not None,
         "DefaultAddrPool": extras.get(
@@ -163,7 +164,7 @@ def _extras(body: Json) -> Json:
 
 
 async def _update(request: ApiRequest) -> None:
-    body, version = request.body("Spec"), request.object_version("swarm")
+    body, version = request.body("swarm.Spec"), request.object_version("swarm")
     rotate = tuple(
         secret for key, secret in _ROTATIONS.items() if request.strict_flag(key, with_reason=False)
     )
@@ -248,7 +249,7 @@ def _first_spec(request: ApiRequest, body: Json) -> ClusterSpec:
 
 
 async def _init(request: ApiRequest) -> str:
-    body = request.body("InitRequest")
+    body = request.body("swarm.InitRequest")
     if "ForceNewCluster" in body and (request.node.agent or request.node.lifecycle.idle):
         return await _force_new_cluster(request, body)
     _refuse_member(request)
@@ -293,7 +294,7 @@ async def _force_new_cluster(request: ApiRequest, body: Json) -> str:
 
 
 async def _join(request: ApiRequest) -> None:
-    body = request.body("JoinRequest")
+    body = request.body("swarm.JoinRequest")
     _refuse_member(request)
     address, availability = _own_address(request, body), availability_of(body)
     if not body["RemoteAddrs"]:
@@ -332,7 +333,7 @@ async def _unlock_key(request: ApiRequest) -> Json:
 
 
 async def _unlock(request: ApiRequest) -> None:
-    key = request.body("UnlockRequest")["UnlockKey"]
+    key = request.body("swarm.UnlockRequest")["UnlockKey"]
     if request.node.lifecycle.idle is not Idle.LOCKED:
         request.require_manager()
         raise ApiError(409, "swarm is not locked")

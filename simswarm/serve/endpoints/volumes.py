@@ -75,7 +75,7 @@ async def _inspect(request: ApiRequest) -> Json:
 
 
 async def _create(request: ApiRequest) -> Response:
-    body = request.body("VolumeCreateBody")
+    body = request.body("request.VolumeCreateBody")
     name, labels = body.get("Name"), body.get("Labels")
     if not name:
         name = request.daemon.new_id()

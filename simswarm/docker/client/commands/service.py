@@ -12,6 +12,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from simswarm.docker import values
+from simswarm.docker.api.go_structs import fields_of
 from simswarm.docker.api.service_json import service_json, task_json
 from simswarm.docker.client import operations
 from simswarm.docker.client.command import Command, CommandContext, Group, ScriptFunction, Syntax
@@ -21,7 +22,6 @@ from simswarm.docker.client.filters import SERVICES, TASKS, select
 from simswarm.docker.client.formatters.service_details import described
 from simswarm.docker.client.formatters.services import service_list
 from simswarm.docker.client.formatters.tasks import Names, task_list
-from simswarm.docker.client.go_types import fields_of
 from simswarm.docker.client.new_services import NewService
 from simswarm.docker.client.objects import (
     format_inspect,
