@@ -15,10 +15,11 @@ import re
 from collections.abc import Callable
 from typing import NamedTuple
 
+from simswarm.docker.api.versions import api_of, reword_engine_error
 from simswarm.docker.compose.client import ClientChoice
 from simswarm.docker.errors import FROM_DAEMON
 from simswarm.docker.values import NO_PREFERENCE
-from simswarm.swarm.model.versions import Version, is_at_least
+from simswarm.swarm.model.versions import Version
 
 
 class Change(NamedTuple):
@@ -77,16 +78,13 @@ _CLIENT = (
     Change((29,), r"Invalid option (?=.* for flag --resolve-image)", _lower),
     Change((29,), r"Error: (?=no such service)", ""),
 )
-_ENGINE = (
-    Change((23,), r"Invalid filter '", _lower),
-    Change((28,), r"invalid name: \s*$", "invalid name: name is empty"),
-)
 
 
 def reworded(error: str, versions: ClientChoice) -> str:
     """Convert an error of Docker 20.10 to what the chosen client and engine say."""
-    for changes, version in ((_CLIENT, versions.name), (_ENGINE, versions.engine_name)):
-        for since, old, new in changes if error else ():
-            if is_at_least(version, since):
-                error = re.sub(old, new, error)
-    return error
+    if not error:
+        return error
+    for since, old, new in _CLIENT:
+        if versions.is_at_least(*since):
+            error = re.sub(old, new, error)
+    return reword_engine_error(error, api_of(versions.engine_name))

@@ -16,6 +16,7 @@ from functools import lru_cache
 from typing import Any, NamedTuple
 
 from simswarm.docker.api.errors import ApiError
+from simswarm.docker.errors import FROM_DAEMON
 from simswarm.swarm.model.versions import OLDEST, Version, release, version
 
 _ACCEPTED: Mapping[Version, tuple[int, int]] = {
@@ -192,20 +193,22 @@ def _without(value: Any, path: Sequence[str], names: Sequence[str]) -> Any:
 # ── errors ───────────────────────────────────────────────────────────────────────────────────
 
 _STATES = "created, running, paused, restarting, removing, exited, dead"
+_START = f"(?:^|(?<={FROM_DAEMON}))"
+"""Matches where the engine's text begins, also inside an error of the client."""
 _REWORDED = (
-    (42, r"^Invalid filter '", "invalid filter '"),
-    (42, r"^Unrecognised filter value for health: (.*)", r"invalid filter 'health=\1'"),
+    (42, rf"{_START}Invalid filter '", "invalid filter '"),
+    (42, rf"{_START}Unrecognised filter value for health: (.*)", r"invalid filter 'health=\1'"),
     (44, r"Container (\w+ is not running)$", r"container \1"),
-    (45, r"^Cannot kill container", "cannot kill container"),
-    (48, r"^invalid name: \s*$", "invalid name: name is empty"),
+    (45, rf"{_START}Cannot kill container", "cannot kill container"),
+    (48, rf"{_START}invalid name: \s*$", "invalid name: name is empty"),
     (
         50,
-        r"^invalid filter 'status=(.*)'$",
+        rf"{_START}invalid filter 'status=(.*)'$",
         rf"\g<0>: invalid value for state (\1): must be one of {_STATES}",
     ),
     (
         50,
-        r"^invalid filter 'health=(.*)'$",
+        rf"{_START}invalid filter 'health=(.*)'$",
         r"\g<0>: invalid value for health (\1): must be one of none, starting, healthy, unhealthy",
     ),
 )
@@ -214,8 +217,12 @@ _REWORDED = (
 
 def error_in_version(error: ApiError, api: Api) -> ApiError:
     """Convert an error in the words of Engine 20.10 to those of another engine."""
-    message = error.message
+    return ApiError(error.status, reword_engine_error(error.message, api))
+
+
+def reword_engine_error(message: str, api: Api) -> str:
+    """Convert a message of Engine 20.10, alone or quoted by the client, to another engine's."""
     for since, old, new in _REWORDED:
         if api.newest >= since:
             message = re.sub(old, new, message)
-    return ApiError(error.status, message)
+    return message
