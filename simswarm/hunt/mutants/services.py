@@ -15,7 +15,7 @@ from typing import Any
 
 from simswarm.hunt.mutants.orchestration import with_config
 from simswarm.hunt.mutants.patch import Patch, bug, patched_bug
-from simswarm.swarm.agent.steps import Step, next_step
+from simswarm.swarm.agent.task import Step, next_step
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.allocator.allocator import NodeAddresses
 from simswarm.swarm.manager.allocator.services import DYNAMIC_FIRST, Ports, Services

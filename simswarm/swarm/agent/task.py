@@ -3,7 +3,7 @@
     ACCEPTED → PREPARING ─pull, create─▶ READY → STARTING ─start─▶ RUNNING ─container ends─▶ end
                    └──fails──▶ REJECTED              └─────fails──────┴──▶ FAILED
 
-`steps.py` chooses the next step, this module carries it out. Images are pulled only once the
+`next_step` chooses the next step, `TaskManager` carries it out. Images are pulled only once the
 task's cluster volumes are available. A failed pull isn't an error yet: if the image isn't on the
 node, creating the container fails. A command that fails temporarily (`temporary`) is retried after
 a second. A task that is no longer assigned to the node is shut down and its container removed,
@@ -38,7 +38,6 @@ from enum import Enum
 from typing import Protocol
 
 from simswarm.swarm.agent.container import container_config, empty_files, mount_error, stop_grace
-from simswarm.swarm.agent.steps import Step, next_step
 from simswarm.swarm.base.engine import (
     ContainerFile,
     ContainerInfo,
@@ -69,6 +68,50 @@ from simswarm.swarm.model.objects import (
 LOST_EXIT_CODE = 255
 """Exit code of a container that was running when its machine went down."""
 UNHEALTHY = "dockerexec: unhealthy container"
+
+
+class Step(Enum):
+    """The next step for a task."""
+
+    NOTHING = 0
+    ACCEPT = 1
+    BEGIN_PREPARE = 2
+    PREPARE = 3
+    BEGIN_START = 4
+    START = 5
+    WATCH = 6
+    """The container runs: wait until it exits."""
+    SHUT_DOWN = 7
+
+
+def next_step(state: TaskState, desired: TaskState) -> Step:
+    """Return the next step for a task with these states, as swarmkit's `Do`.
+
+    desired ≥ SHUTDOWN:  state ≥ COMPLETE → nothing           else → shut down
+    state > desired:     nothing
+    PREPARING → prepare, STARTING → start, RUNNING → watch    (they may pass the desired state)
+    state = desired:     nothing (so a task waits at READY for its delayed start)
+    up to ASSIGNED → accept, ACCEPTED → begin to prepare, READY → begin to start
+    """
+    if desired >= TaskState.SHUTDOWN:
+        return Step.NOTHING if state >= TaskState.COMPLETE else Step.SHUT_DOWN
+    if state > desired:
+        return Step.NOTHING
+    if state in _UNDER_WAY:
+        return _UNDER_WAY[state]
+    if state == desired:
+        return Step.NOTHING
+    if state <= TaskState.ASSIGNED:
+        return Step.ACCEPT
+    return _BEGIN.get(state, Step.NOTHING)
+
+
+_UNDER_WAY = {
+    TaskState.PREPARING: Step.PREPARE,
+    TaskState.STARTING: Step.START,
+    TaskState.RUNNING: Step.WATCH,
+}
+_BEGIN = {TaskState.ACCEPTED: Step.BEGIN_PREPARE, TaskState.READY: Step.BEGIN_START}
 
 
 class Pause(Enum):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.swarm.agent.steps import Step, next_step
+from simswarm.swarm.agent.task import Step, next_step
 from simswarm.swarm.model.objects import TaskState as S
 from simswarm.swarm.model.objects import is_terminal
 
