@@ -6,6 +6,7 @@ rest is optional at first: `membership`, `reconfigure`, `reads`, `sessions`. Imp
 `simswarm.swarm.base`.
 """
 
+from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.raft.config import RaftConfig
 from simswarm.swarm.raft.log import Log, after_snapshot
 from simswarm.swarm.raft.membership import ChangeKind, ConfChange, MemberChange, Transition
@@ -44,6 +45,7 @@ __all__ = [
     "AppendEntriesReply",
     "ChangeKind",
     "ConfChange",
+    "Entropy",
     "Entry",
     "EntryKind",
     "HardState",
