@@ -13,6 +13,7 @@ from starlette.types import Receive, Scope, Send
 
 from simswarm.docker.api.errors import ApiError
 from simswarm.docker.api.object_json import Json
+from simswarm.live.hosts.engine_api import EngineAPI
 from simswarm.live.hosts.host import Host
 
 CHUNK_BYTES = 64 * 1024
@@ -94,12 +95,9 @@ async def engine_info(host: Host) -> Json:
     """Return the answer of a host's dockerd to `/info`.
 
     Raises:
-        ApiError: it doesn't run.
+        ApiError: dockerd doesn't run, or refuses the request.
     """
-    reader, writer = await asyncio.open_connection(sock=host.open_channel("engine"))
-    with closing(writer):
-        writer.write(b"GET /info HTTP/1.0\r\n\r\n")
-        content = (await reader.read()).partition(b"\r\n\r\n")[2]
-    if not content:
-        raise ApiError(503, _down(host))
-    return msgspec.json.decode(content, type=dict)
+    try:
+        return dict(await EngineAPI(lambda: host.open_channel("engine")).get("/info"))
+    except ConnectionError:
+        raise ApiError(503, _down(host)) from None

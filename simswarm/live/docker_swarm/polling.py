@@ -21,8 +21,8 @@ from typing import Protocol
 
 from simswarm.docker.api.errors import ApiError
 from simswarm.docker.units import parse_rfc3339
-from simswarm.live.docker_swarm.engine_api import EngineAPI
 from simswarm.live.docker_swarm.history import History, Snapshot
+from simswarm.live.hosts.engine_api import EngineAPI
 from simswarm.live.supervisor.following import LONGEST_SILENCE, STALL, Unobserved
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant

@@ -30,7 +30,7 @@ from simswarm.docker.api.object_json import (
 from simswarm.docker.api.service_json import spec_json
 from simswarm.docker.client.operations import name_of
 from simswarm.docker.units import parse_rfc3339
-from simswarm.live.docker_swarm.engine_api import EngineAPI
+from simswarm.live.hosts.engine_api import EngineAPI
 from simswarm.runner.client import OUT_OF_SEQUENCE
 from simswarm.swarm.agent.container import container_mounts
 from simswarm.swarm.base.engine import LogLine

@@ -19,10 +19,10 @@ from functools import partial
 from types import NoneType
 from typing import TYPE_CHECKING
 
-from simswarm.live.docker_swarm.engine_api import EngineAPI
 from simswarm.live.docker_swarm.history import History
 from simswarm.live.docker_swarm.polling import Poller
 from simswarm.live.docker_swarm.translation import Directory, Translator
+from simswarm.live.hosts.engine_api import EngineAPI
 from simswarm.live.supervisor.following import Unobserved
 from simswarm.live.supervisor.real_time import RealTimeWorld
 from simswarm.live.supervisor.state import NodeRecord, StateFolder
