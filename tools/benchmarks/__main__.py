@@ -10,37 +10,30 @@ import argparse
 import json
 import shlex
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
-from tools.benchmarks import kernel, raft_core
+from tools.benchmarks import raft_core
 from tools.benchmarks.cluster import CASES
 from tools.benchmarks.machine import describe, pin
-from tools.benchmarks.report import Json, Report
-from tools.benchmarks.running import ROOT, rounds, run
+from tools.benchmarks.report import Report
+from tools.benchmarks.running import ROOT, rounds
 from tools.origin import written_by
 
-PARTS: dict[str, Callable[[], Json]] = {
-    "kernel": kernel.measure,
-    "raft-core": lambda: raft_core.measure(3),
-}
-NAMES = (*PARTS, *(case.name for case in CASES))
+NAMES = ("raft-core", *(case.name for case in CASES))
 ROUNDS = 3
 
 
 def measure(names: Sequence[str], count: int, origin: str, *, tiny: bool = False) -> Report:
-    """Run the named benchmarks, and profile those that miss their target."""
+    """Run the named benchmarks."""
     report = Report({**describe(), "pinned": pin()}, count, origin)
-    for name in PARTS:
-        if name in names:
-            _log(name)
-            report.add_part(name, PARTS[name]())
+    if "raft-core" in names:
+        _log("raft-core")
+        report.parts["raft-core"] = raft_core.measure(3)
     cases = [case for case in CASES if case.name in names]
     taken = rounds(cases, count, tiny=tiny, log=_log)
     for case in cases:
-        if not report.add_swarm(case.tiny() if tiny else case, taken[case.name]):
-            _log(f"profile  {case.name}")
-            report.profiles[case.name] = run(case, profile=True).profile
+        report.add_swarm(case.tiny() if tiny else case, taken[case.name])
     report.add_pairs(taken)
     return report
 

@@ -3,7 +3,7 @@
 Each case runs in a process of its own, because memory and garbage collection depend on what ran
 before:
 
-    python -m tools.benchmarks.cluster CASE [--tiny] [--profile]
+    python -m tools.benchmarks.cluster CASE [--tiny]
 
 prints one JSON object. The time to form the swarm isn't counted; in the case with tasks, the time
 to create them is.
@@ -19,7 +19,6 @@ from time import process_time
 
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 from tools.benchmarks.machine import bare_calls, max_rss, pin
-from tools.benchmarks.sampling import Sampler
 from tools.benchmarks.swarms import Faults, Services, Swarm, Writes
 
 HOUR = 3600
@@ -143,11 +142,9 @@ class Figures:
     """The number of running tasks at the end."""
     creation_cpu: float = 0
     """CPU seconds until all tasks ran for the first time."""
-    profile: Sequence[tuple[str, str, float]] = ()
-    """(module, function, share of the samples), the largest first."""
 
 
-def measure(case: Case, *, profile: bool = False) -> Figures:
+def measure(case: Case) -> Figures:
     """Run a case in this process."""
     call_rate = bare_calls()
     swarm = Swarm(case.managers, case.workers, tick=case.tick, watched=case.watched)
@@ -159,13 +156,9 @@ def measure(case: Case, *, profile: bool = False) -> Figures:
         faults.begin()
     world = swarm.world
     steps, began, end = world.steps, process_time(), world.now + case.seconds * SECOND
-    sampler = Sampler()
-    if profile:
-        sampler.start()
     creation = _create_tasks(swarm, case) if case.services else 0.0
     world.run(end)
     cpu = process_time() - began
-    sampler.stop()
     if problems := swarm.problems():
         raise RuntimeError(f"{case.name}: an invariant is broken: {problems[0]}")
     return Figures(
@@ -184,7 +177,6 @@ def measure(case: Case, *, profile: bool = False) -> Figures:
         faults=faults.injected if faults is not None else 0,
         tasks=swarm.running_tasks(),
         creation_cpu=creation,
-        profile=sampler.table(),
     )
 
 
@@ -213,11 +205,10 @@ def main() -> None:
     parser.add_argument(
         "--tiny", action="store_true", help="a few simulated seconds, to test the code"
     )
-    parser.add_argument("--profile", action="store_true", help="also print a profile")
     options = parser.parse_args()
     pin()
     case = find(options.case)
-    figures = measure(case.tiny() if options.tiny else case, profile=options.profile)
+    figures = measure(case.tiny() if options.tiny else case)
     print(json.dumps(asdict(figures)))
 
 

@@ -10,15 +10,9 @@ from typing import Any
 from simswarm.swarm.base.words import plural
 from tools.benchmarks.cluster import CASES, Case, Figures
 
-Profile = Sequence[tuple[str, str, float]]
 Json = dict[str, Any]
-PROFILE_MODULES, PROFILE_FUNCTIONS = 12, 20
 PAIRS = (("idle-5-bare", "idle-5"), ("writes-25-bare", "writes-25"))
 """Cases without invariants, and the same with them."""
-PARTS = {
-    "callback_ratio": ("kernel: callbacks, to stock SimPy's `Timeout` + callback", 1.4),
-    "reset_ratio": ("kernel: timers set again, to interrupts of a SimPy process", 5.0),
-}
 
 
 @dataclass
@@ -32,15 +26,11 @@ class Report:
     swarms: list[Json] = field(default_factory=list)
     ratios: list[Json] = field(default_factory=list)
     parts: dict[str, Json] = field(default_factory=dict)
-    """The results of `kernel` and `raft-core`, by these names."""
-    profiles: dict[str, Profile] = field(default_factory=dict)
-    """Profiles of the cases that missed their target."""
+    """The results of single components, such as `raft-core`, by name."""
 
-    def add_swarm(self, case: Case, figures: Sequence[Figures]) -> bool:
-        """Add a case; return False if it misses a target."""
-        row = summary(case, figures)
-        self.swarms.append(row)
-        return all(target["reached"] for target in row["targets"])
+    def add_swarm(self, case: Case, figures: Sequence[Figures]) -> None:
+        """Add the measurements of a case."""
+        self.swarms.append(summary(case, figures))
 
     def add_pairs(self, taken: Mapping[str, Sequence[Figures]]) -> None:
         """Add the cost of the invariants, if both cases were measured."""
@@ -48,24 +38,8 @@ class Report:
             if bare in taken and watched in taken:
                 sides = zip(taken[watched], taken[bare], strict=True)
                 value = median(side.cpu / other.cpu for side, other in sides)
-                self._ratio(f"{watched}: CPU time with invariants, to without", value)
-
-    def add_part(self, name: str, result: Json) -> None:
-        """Add the result of a single part."""
-        self.parts[name] = result
-        for key, (title, target) in PARTS.items():
-            if key in result:
-                self._ratio(title, result[key], target)
-
-    def _ratio(self, title: str, value: float, target: float | None = None) -> None:
-        self.ratios.append(
-            {
-                "name": title,
-                "ratio": round(value, 3),
-                "target": target,
-                "reached": None if target is None else value >= target,
-            }
-        )
+                name = f"{watched}: CPU time with invariants, to without"
+                self.ratios.append({"name": name, "ratio": round(value, 3)})
 
     def as_json(self) -> Json:
         """Return the results for `results/benchmarks.json`."""
@@ -76,7 +50,6 @@ class Report:
             "swarms": self.swarms,
             "ratios": self.ratios,
             "parts": self.parts,
-            "profiles": self.profiles,
         }
 
     def as_markdown(self) -> str:
@@ -99,8 +72,6 @@ class Report:
             sections += ["## Ratios within this run", _ratio_table(self.ratios)]
         if "raft-core" in self.parts:
             sections += ["## The Raft core by itself", _part_table(self.parts["raft-core"])]
-        for name, profile in self.profiles.items():
-            sections += [f"## Where the time goes: {name}", profile_table(profile)]
         return "\n\n".join(sections) + "\n"
 
 
@@ -216,39 +187,12 @@ def _target_table(rows: Sequence[Json]) -> str:
 
 
 def _ratio_table(ratios: Sequence[Json]) -> str:
-    return _table(
-        ("ratio", "measured", "target", ""),
-        [
-            (
-                ratio["name"],
-                f"{ratio['ratio']:.2f}",
-                "" if ratio["target"] is None else f"{ratio['target']:g}",
-                {None: "", True: "reached", False: "**falls short**"}[ratio["reached"]],
-            )
-            for ratio in ratios
-        ],
-    )
+    rows = [(ratio["name"], f"{ratio['ratio']:.2f}") for ratio in ratios]
+    return _table(("ratio", "measured"), rows)
 
 
 def _part_table(result: Json) -> str:
     return _table(("figure", "value"), [(key, str(value)) for key, value in result.items()])
-
-
-def profile_table(profile: Profile) -> str:
-    """Return the shares of the largest modules and functions, as Markdown."""
-    modules: dict[str, float] = {}
-    for module, _, share in profile:
-        modules[module] = modules.get(module, 0.0) + share
-    most = sorted(modules.items(), key=lambda item: -item[1])[:PROFILE_MODULES]
-    by_module = _table(("module", "share"), [(name, f"{share:.1%}") for name, share in most])
-    by_function = _table(
-        ("function", "share"),
-        [
-            (f"{module} {function}", f"{share:.1%}")
-            for module, function, share in profile[:PROFILE_FUNCTIONS]
-        ],
-    )
-    return f"{by_module}\n\n{by_function}"
 
 
 def _table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> str:

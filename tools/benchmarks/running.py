@@ -1,7 +1,7 @@
 """Runs all cases in alternating rounds, each in a process of its own.
 
 So a change in the machine's load affects all cases alike, and no case inherits the heap of another
-one. Profiles are taken in separate runs, which don't count.
+one.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ ROOT = Path(__file__).resolve().parents[2]
 Log = Callable[[str], None]
 
 
-def run(case: Case, *, tiny: bool = False, profile: bool = False) -> Figures:
+def run(case: Case, *, tiny: bool = False) -> Figures:
     """Measure a case in a new process.
 
     Raises:
         RuntimeError: it failed, or violated an invariant.
     """
     command = [sys.executable, "-m", "tools.benchmarks.cluster", case.name]
-    command += ["--tiny"] * tiny + ["--profile"] * profile
+    command += ["--tiny"] * tiny
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     if done.returncode:
         raise RuntimeError(f"{case.name}: {done.stderr.strip().splitlines()[-1]}")

@@ -3,7 +3,6 @@
     python -m tools.benchmarks.scale [--up-to TASKS]          all sizes, into results/scale.md
     python -m tools.benchmarks.scale --tiny                   small ones, to test the code
     python -m tools.benchmarks.scale --one WORKERS TASKS      one of them in this process, as JSON
-    python -m tools.benchmarks.scale --profile WORKERS TASKS  the same, but say where the time goes
 
     create    services of 100 tasks each, until every task runs
     update    all services to a new image, a tenth of each at a time, until every task is new
@@ -40,9 +39,7 @@ from simswarm.swarm.model.specs import (
 from simswarm.swarm.store import Store, by_service
 from simswarm.swarm.wire.control import CreateService, Result, ServiceResult, UpdateService
 from tools.benchmarks.machine import describe, max_rss, pin
-from tools.benchmarks.report import profile_table
 from tools.benchmarks.running import ROOT
-from tools.benchmarks.sampling import Sampler
 from tools.benchmarks.swarms import CALL_TIMEOUT, Swarm
 from tools.origin import written_by
 
@@ -205,15 +202,6 @@ def measure(workers: int, tasks: int) -> Measurement:
     return Measurement(workers, tasks, phases, max_rss(), world.digest)
 
 
-def profile(workers: int, tasks: int) -> str:
-    """Return where the CPU time of one size goes, as Markdown."""
-    sampler = Sampler()
-    sampler.start()
-    measure(workers, tasks)
-    sampler.stop()
-    return profile_table(sampler.table())
-
-
 def measure_in_subprocess(workers: int, tasks: int) -> Measurement:
     """Measure one size in a process of its own."""
     command = [sys.executable, "-m", "tools.benchmarks.scale", "--one", str(workers), str(tasks)]
@@ -286,16 +274,12 @@ def main() -> None:
     """Measure all sizes, or one."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n", 1)[0])
     parser.add_argument("--one", nargs=2, type=int, metavar=("WORKERS", "TASKS"))
-    parser.add_argument("--profile", nargs=2, type=int, metavar=("WORKERS", "TASKS"))
     parser.add_argument("--tiny", action="store_true", help="small swarms, to test the code")
     parser.add_argument("--up-to", type=int, metavar="TASKS", help="leave out larger swarms")
     args = parser.parse_args()
     if args.one:
         pin()
         print(json.dumps(asdict(measure(*args.one))))
-        return
-    if args.profile:
-        print(profile(*args.profile))
         return
     options = "" if args.up_to is None else f" --up-to {args.up_to}"
     sizes: list[Measurement] = []

@@ -13,7 +13,7 @@ Invariants:
     I3. Time is in integer nanoseconds as long as every delay is an integer.
 
 Source: SimPy 4.1 `core.py` (only its `schedule`, `peek`, `step` and `run` touch the queue);
-callbacks are faster because a tuple replaces the event object (`tools/benchmarks/kernel.py`).
+callbacks are faster because a tuple replaces the event object.
 Not here: the callbacks themselves (`driver.py`, `network/`, …), and users' processes, which count
 in seconds (`runner/environment.py`).
 """

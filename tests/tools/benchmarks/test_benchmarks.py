@@ -6,12 +6,11 @@ import json
 
 import pytest
 
-from tools.benchmarks import kernel, raft_core
+from tools.benchmarks import raft_core
 from tools.benchmarks.__main__ import write
 from tools.benchmarks.cluster import CASES, Case, Figures, find, measure
 from tools.benchmarks.report import Report, summary
 from tools.benchmarks.running import rounds, run
-from tools.benchmarks.sampling import Sampler
 
 
 def figures(name="c", **changes):
@@ -51,10 +50,9 @@ def test_a_violated_invariant_gives_no_result(monkeypatch):
 
 
 @pytest.mark.slow
-def test_a_case_runs_in_a_process_of_its_own_with_a_profile():
-    found = run(find("writes-25"), tiny=True, profile=True)
+def test_a_case_runs_in_a_process_of_its_own():
+    found = run(find("writes-25"), tiny=True)
     assert found.name == "writes-25"
-    assert sum(share for _, _, share in found.profile) == pytest.approx(1)
 
 
 def test_rounds_take_turns_and_must_agree(monkeypatch):
@@ -91,46 +89,20 @@ def test_limits_of_time_memory_and_creations_are_judged():
 def test_the_report_has_ratios_targets_and_the_machine(tmp_path):
     report = Report({"cpu": "a chip", "cores": 2, "python": "CPython 3.11"}, 3, "Written by me")
     case = Case("writes-25", "writes", 100, target=60)
-    assert not report.add_swarm(case, [figures()])
-    report.profiles["writes-25"] = [("sim.kernel", "SimEnvironment.run", 0.75), ("x", "y", 0.25)]
+    report.add_swarm(case, [figures()])
     report.add_pairs({"writes-25": [figures(cpu=3.0)], "writes-25-bare": [figures(cpu=2.0)]})
-    report.add_part("kernel", {"callback_ratio": 1.5, "reset_ratio": 4.0})
     write(report, tmp_path)
     data = json.loads((tmp_path / "benchmarks.json").read_text())
     assert data["machine"]["cpu"] == "a chip"
-    assert [(one["ratio"], one["reached"]) for one in data["ratios"]] == [
-        (1.5, None), (1.5, True), (4.0, False),
-    ]  # fmt: skip
+    assert [row["ratio"] for row in data["ratios"]] == [1.5]
     text = (tmp_path / "benchmarks.md").read_text()
     assert "Written by me. Cpu a chip;" in text
     assert "`idle-25`, `writes-25-bare`, `large-1000`." in text.partition("Not measured: ")[2]
-    for part in ("a chip", "**falls short**", "sim.kernel SimEnvironment.run | 75.0%", "| 40.0 |"):
+    for part in ("a chip", "**falls short**", "| 40.0 |"):
         assert part in text
 
 
-def test_the_sampler_says_where_the_time_goes():
-    sampler = Sampler()
-    sampler.start()
-    try:
-        sum(number * number for number in range(2_000_000))
-    finally:
-        sampler.stop()
-    module, _, share = sampler.table()[0]
-    assert module == "test_benchmarks"
-    assert share > 0
-
-
-def test_kernel_and_raft_core_give_their_figures(monkeypatch):
-    for name, value in {
-        "ROUNDS": 1,
-        "IDLE_TIMERS": 10,
-        "DELIVERIES": 2000,
-        "HEARTBEATS": 2000,
-    }.items():
-        monkeypatch.setattr(kernel, name, value)
-    found = kernel.measure()
-    assert found["callback_ratio"] > 0
-    assert found["reset_ratio"] > 0
+def test_the_raft_core_gives_its_figures(monkeypatch):
     monkeypatch.setattr(raft_core, "ROUNDS", 1)
     monkeypatch.setattr(raft_core, "best", lambda run, amount: (run(64), 1.0)[1])
     assert raft_core.measure(3)["messages_per_proposal"] > 0

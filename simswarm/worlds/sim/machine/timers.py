@@ -14,8 +14,8 @@ Invariants:
     I3. A machine with late timers fires each one later by a random time, never earlier; timers
         without lateness take no draws.
 
-Source: lazy deadlines are about nine times cheaper than interrupting a SimPy process
-(`tools/benchmarks/kernel.py`). Not here: the reaction to a timer (`driver.py`).
+Deadlines are lazy because that is several times cheaper than interrupting a SimPy process.
+Not here: the reaction to a timer (`driver.py`).
 """
 
 from __future__ import annotations
