@@ -100,11 +100,6 @@ def write(finding: Finding) -> str:
     return as_file(data | {HUNT: hunt | _hunt_settings(plan)})
 
 
-def settings_in_words(plan: Plan) -> str:
-    """Return the members and their load as they stand in the file."""
-    return f"{flow(_cluster(plan))} {flow(_hunt_settings(plan))}"
-
-
 def in_words(fault: Fault, plan: Plan) -> str:
     """Return one fault as it stands in the file."""
     return flow(event_of(fault, plan.names))

@@ -3,7 +3,7 @@
     /dev/shm/simswarm-UID/SWARM/NODE/TASK/0  ──bind, read only──>  /run/secrets/password
 
 Docker does the same with its own tmpfs. Nothing is written to a disk. A container's files are
-deleted with the container, and those of a swarm when the swarm is taken down.
+deleted with the container, or at the latest with the host, which has its own /dev/shm.
 
 Invariants:
     I1. Only the user who runs the nodes, and the owner that the service specifies, can read a file.
@@ -53,15 +53,6 @@ class MemoryFiles:
     def delete(self, task: str) -> None:
         """Delete the files of a removed container."""
         shutil.rmtree(self._folder / task, ignore_errors=True)
-
-
-def delete_swarm_files(swarm: str) -> None:
-    """Delete all files of a swarm."""
-    home = _home()
-    if home.exists() and _why_unsafe(home) is None:
-        shutil.rmtree(home / swarm, ignore_errors=True)
-        with contextlib.suppress(OSError):  # Another swarm is using it.
-            home.rmdir()
 
 
 def _home() -> Path:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import shutil
 from collections.abc import Callable, Iterator
 from typing import Any
 from uuid import uuid4
@@ -33,7 +34,7 @@ from simswarm.swarm.base.engine import (
 )
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.worlds.live.docker import DockerEngine
-from simswarm.worlds.live.memoryfiles import MEMORY, delete_swarm_files
+from simswarm.worlds.live.memoryfiles import MEMORY
 
 pytestmark = pytest.mark.live
 
@@ -93,7 +94,7 @@ def swarm(engine: Any) -> Iterator[str]:
     yield name
     for entry in engine.containers(all=True, filters={"label": f"simswarm.swarm={name}"}):
         engine.remove_container(entry["Id"], v=True, force=True)
-    delete_swarm_files(name)
+    shutil.rmtree(MEMORY / f"simswarm-{os.getuid()}" / name, ignore_errors=True)
 
 
 def config(image: str, task: str = "t1", **words: Any) -> ContainerConfig:

@@ -11,7 +11,7 @@ import pytest
 from simswarm.swarm.base.engine import ContainerFile
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.worlds.live import memoryfiles
-from simswarm.worlds.live.memoryfiles import MemoryFiles, delete_swarm_files
+from simswarm.worlds.live.memoryfiles import MemoryFiles
 
 SECRET = ContainerFile("/run/secrets/password", b"swordfish", "0", "0", 0o400)
 
@@ -27,16 +27,17 @@ def write() -> list[tuple[str, str]]:
     return list(MemoryFiles("swarm", "w1").write("task", [SECRET]))
 
 
-def test_files_lie_where_nobody_else_can_look_until_the_swarm_is_gone(home: Path) -> None:
+def test_files_lie_where_nobody_else_can_look_until_the_container_is_gone(home: Path) -> None:
     ((path, target),) = write()
     assert Path(path).read_bytes() == b"swordfish"
     assert target == "/run/secrets/password"
     assert home.stat().st_mode & 0o777 == 0o700
-    delete_swarm_files("another")
+    files = MemoryFiles("swarm", "w1")
+    files.delete("another")
     assert Path(path).exists()
-    delete_swarm_files("swarm")
-    assert not home.exists()
-    delete_swarm_files("swarm")
+    files.delete("task")
+    assert not Path(path).parent.exists()
+    files.delete("task")
 
 
 def test_a_folder_that_others_can_look_into_is_closed(home: Path) -> None:
@@ -71,5 +72,4 @@ def test_a_folder_that_another_user_prepared_is_refused_and_not_changed(
     kept.mkdir(parents=True)
     with pytest.raises(Unavailable, match="remove it"):
         write()
-    delete_swarm_files("swarm")
     assert kept.exists()
