@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from simswarm.check.swarm.committed_history import is_desired
+from simswarm.check.swarm.updates import update_state
 from simswarm.runner.outcome.base import Observed
 from simswarm.runner.outcome.operations.goals import Goal, State, Verdict
 from simswarm.runner.outcome.operations.machines import Machines
@@ -64,7 +65,7 @@ class UpdatesEnd(TaskCheck):
             self._stuck[service.id] = Quirk.SAME_SPEC_KEEPS_THE_OLD_UPDATE
         facts = self.view.committed.services.get(service.id)
         is_global = facts is not None and facts.has_node_tasks and not facts.is_job
-        if is_global and (service.spec, _state(service)) != (old.spec, _state(old)):
+        if is_global and (service.spec, update_state(service)) != (old.spec, update_state(old)):
             self._global[service.id] = None
         status = service.update_status
         if status is not None and status.state in _PAUSED and status != old.update_status:
@@ -105,7 +106,7 @@ class UpdatesEnd(TaskCheck):
 
     def _state_of(self, facts: ServiceFacts, machines: Machines) -> State:
         service, outdated = facts.service, self._outdated(facts)
-        if _state(service) in _PAUSED or not (facts.updating or outdated):
+        if update_state(service) in _PAUSED or not (facts.updating or outdated):
             return Verdict.REACHED
         for task in facts.tasks.values():
             if task.spec == service.spec.task and (found := self.obstacle_of(task, machines)):
@@ -114,7 +115,7 @@ class UpdatesEnd(TaskCheck):
         if service.id in self._stuck:
             return self._stuck[service.id]
         if facts.updating:
-            kind = "update" if _state(service) == UpdateState.UPDATING else "rollback"
+            kind = "update" if update_state(service) == UpdateState.UPDATING else "rollback"
             return f"the {kind} of {facts.name} hasn't ended"
         if all(_has_only_old_placement_and_ports(task, service) for task in outdated):
             return Quirk.NEW_PLACEMENT_HIDES_NEW_PORTS
@@ -152,7 +153,7 @@ class UpdatesEnd(TaskCheck):
         """Return the time that the rest of an update may take. It waits for its delay also after
         slots that a restart has updated meanwhile."""
         spec = facts.service.spec
-        is_rollback = _state(facts.service) == UpdateState.ROLLBACK_STARTED
+        is_rollback = update_state(facts.service) == UpdateState.ROLLBACK_STARTED
         config = (spec.rollback if is_rollback else spec.update) or UpdateConfig(parallelism=1)
         slots = len(self.view.committed.nodes) if facts.has_node_tasks else facts.desired
         at_once = config.parallelism or max(slots, 1)
@@ -165,10 +166,6 @@ class UpdatesEnd(TaskCheck):
             + max(monitor, config.delay + SECOND)
             + durations.restart_delay
         )
-
-
-def _state(service: Service) -> UpdateState:
-    return UpdateState.UNKNOWN if service.update_status is None else service.update_status.state
 
 
 def _has_only_old_placement_and_ports(task: Task, service: Service) -> bool:

@@ -27,6 +27,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from simswarm.check.invariant import notify
+from simswarm.check.swarm.addresses import display_name
 from simswarm.check.swarm.committed_history import SlotKey, is_desired, slot_of
 from simswarm.check.swarm.tasks import describe
 from simswarm.runner.outcome.base import Observed
@@ -231,7 +232,7 @@ class WorkStaysWithinBounds(TimedCheck):
             # in each session its node reports the time of the first rejection again
             causes += self._registrations[item.node_id]
         if self._rewrites[item.id] > causes + (0 if isinstance(item, Task) else self._calls):
-            self.fail(f"{_name_of(item)} is written again though it hasn't changed")
+            self.fail(f"{display_name(item)} is written again though it hasn't changed")
         elif is_rejected:
             self.excuse(Quirk.TASK_IS_REJECTED_AGAIN)
 
@@ -241,7 +242,7 @@ class WorkStaysWithinBounds(TimedCheck):
         steps = VOLUME_STEPS * len(self.history.nodes) if isinstance(item, Volume) else 0
         if self._writes[item.id] > WRITES_PER_CAUSE + steps:
             count = self._writes.pop(item.id)
-            self.fail(f"{_name_of(item)} is written {count} times while nothing else happens")
+            self.fail(f"{display_name(item)} is written {count} times while nothing else happens")
 
     def _check_created(self, task: Task) -> None:
         self.checked += 1
@@ -481,10 +482,3 @@ def _has_advanced(item: StoredObject, old: StoredObject) -> bool:
 def _is_reason_to_renew(node: Node, old: Node) -> bool:
     is_told = node.certificate is not None and node.certificate.state is Issuance.ROTATE
     return node.role != old.role or (is_told and node.certificate != old.certificate)
-
-
-def _name_of(item: StoredObject) -> str:
-    if isinstance(item, Task):
-        return describe(item)
-    name = item.name if isinstance(item, Node) else item.spec.name
-    return f"{type(item).__name__.lower()} {name}"
