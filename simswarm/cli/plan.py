@@ -85,6 +85,8 @@ def _files(argument: Path) -> list[Path]:
 
 
 def _show(found: StackPlan) -> None:
+    from simswarm.scenario.guesses import guess_lines
+
     width = max((len(service.name) for service in found.services), default=0)
     for service in found.services:
         if found.failed and _is_untouched(service):
@@ -100,12 +102,15 @@ def _show(found: StackPlan) -> None:
         put_text(f"taken to be there: {', '.join(found.assumed)}")
     if found.assumed_labels:
         put_text(f"assumed nodes (--on SCENARIO names yours): {'; '.join(found.assumed_labels)}")
+    for line in guess_lines(found.assumed_settings):
+        put_text(f"assumed: {line}")
     if found.failed:
         put_text(f"the new stack can't be deployed: {found.failed}")
         return
     put("")
     if found.unsettled:
         put_text(f"it does not settle: {found.unsettled}")
+        put_text(f"simulated on {found.cluster}; --on SCENARIO sets their number and size")
     else:
         put_text(
             f"finished after {found.took:.0f} s, simulated on {found.cluster} (seed {found.seed})"

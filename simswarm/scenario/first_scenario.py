@@ -21,7 +21,6 @@ from simswarm.scenario.assumptions import assumed_settings
 from simswarm.scenario.grammar.durations import write_distribution
 from simswarm.scenario.inference import infer
 from simswarm.scenario.loading.load import Settings, default_name, load_scenario
-from simswarm.scenario.loading.placement import sufficient_size
 from simswarm.scenario.loading.write import as_file, flow, scalar
 from simswarm.scenario.model import Flow, Scenario
 from simswarm.scenario.model.applications import TAKES
@@ -137,12 +136,13 @@ class _Writer:
                 yield f"# Older clients refuse the stack: add --set cluster.client={cluster.client}"
             return
         assumed.pop("node", None)
-        cpus, memory = self._size("cpus", DEFAULT_CPUS), self._size("memory", DEFAULT_MEMORY)
+        cpus, memory = cluster.node.cpus or DEFAULT_CPUS, cluster.node.memory or DEFAULT_MEMORY
         boot = format_duration(DEFAULT_BOOT)
         node = {"cpus": cpus // 10**9, "memory": f"{memory >> 30}g", "boot": boot}
         yield "cluster:"
-        yield f"  managers: {assumed.pop('managers', cluster.managers)}"
-        yield f"  workers: {assumed.pop('workers', cluster.workers)}"
+        for role in ("managers", "workers"):
+            comment = "enough to place every task" if assumed.pop(role, None) else ""
+            yield _line(f"  {role}: {getattr(cluster, role)}", comment)
         if (cpus, memory) != (DEFAULT_CPUS, DEFAULT_MEMORY):
             yield "  # large enough for the stack's reservations and limits"
         yield _line(f"  node: {flow(node)}", "of each node; boot: until dockerd answers")
@@ -158,13 +158,6 @@ class _Writer:
                 if reason and not self._shows_variable(reason):
                     yield f"  # {printable_inline(reason)}"
             yield f"  {key}: {flow(value)}"
-
-    def _size(self, key: str, default: int) -> int:
-        """Return the default size of nodes, doubled until the stack fits."""
-        size, needed = default, sufficient_size(self._scenario, key)
-        while size < needed:
-            size *= 2
-        return size
 
     def images(self) -> Iterator[str]:
         server = {"listen": write_distribution(LISTEN), "sigterm": ImageBehaviour().sigterm}

@@ -187,7 +187,7 @@ def assumptions(setup: Setup, left_out: Mapping[str, str]) -> Iterator[str]:
     cluster = subject.scenario.cluster
     if not subject.is_cluster_known:
         size = f"{plural(cluster.managers, 'manager')} and {plural(cluster.workers, 'worker')}"
-        yield f"{size} with room for everything; --on or --from-swarm checks your own"
+        yield f"{size} with room for the stack; --on or --from-swarm checks your own"
     yield from guess_lines(map(str, subject.guesses))
     if not all(one.is_start_time_known for one in profiles):
         yield "a server listens 2 s after its start (images.IMAGE.listen)"

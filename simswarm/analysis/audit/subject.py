@@ -14,14 +14,14 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from simswarm.analysis.plan.cluster import cluster_size, on_labels
+from simswarm.analysis.surroundings import adapt_constraint, complete_cluster, dump_stated
 from simswarm.docker.compose.client import NEWEST_CLIENT
 from simswarm.files.problems import Place, ScenarioErrors, did_you_mean
+from simswarm.files.yamltext import Document
 from simswarm.runner.results.result import Json
 from simswarm.runner.runner import require_swarm
 from simswarm.scenario.grammar.targets import Group, Labelled, Named, targets, write_target
 from simswarm.scenario.guesses import Guess
-from simswarm.scenario.loading.assume import without_assumed
 from simswarm.scenario.loading.load import (
     Settings,
     default_name,
@@ -29,11 +29,10 @@ from simswarm.scenario.loading.load import (
     looks_like_scenario,
     read_untrusted,
 )
-from simswarm.scenario.loading.missing import missing_settings
 from simswarm.scenario.loading.node_traits import may_mean, nodes_of
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.stack_files import LOCKED, Source
-from simswarm.scenario.loading.write import as_file, flow
+from simswarm.scenario.loading.write import as_file
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.audit import AuditSettings
 from simswarm.scenario.model.copy import Copy
@@ -46,7 +45,6 @@ _KEPT = {"simswarm", "cluster", "images", "applications", "traffic", "audit"}
 """The parts of a scenario that describe the swarm and its programs."""
 _NODE_STATES = ("drain", "pause_node", "crash")
 _FIXED_GROUPS = (Group.MANAGERS, Group.WORKERS, Group.ALL)
-_OF_MACHINES = re.compile(r"node\.(id|ip)\b", re.IGNORECASE)
 
 
 @dataclass(frozen=True)
@@ -234,10 +232,7 @@ def _read_stack(
 def _subject(name: str, reading: Reading, around: Scenario) -> Subject:
     """Put the stacks of a reading into the swarm that another scenario describes."""
     scenario = reading.scenario
-    data = around.model_dump(include={*_KEPT, "assumed"}, exclude_none=True, exclude_defaults=True)
-    if around.assumed:
-        data = without_assumed(data)
-        del data["x-assumed"]
+    data = dump_stated(around, _KEPT)
     if scenario.cluster.client:
         data, _ = assign(data, "cluster.client", scenario.cluster.client)
     used = {variable for stack in scenario.stack for variable in stack.variables}
@@ -301,22 +296,14 @@ def _unknown_services(scenario: Scenario, known: Collection[str]) -> Iterator[st
 
 def _on_cluster(subject: Subject) -> Subject:
     """Make up what the stack needs and the cluster lacks; on a known cluster, no labels."""
+    subject = replace(subject, stacks=_with_labels_for_machines(subject))
+    # A flow may name a node that the default cluster doesn't have yet.
+    scenario = replace(subject, data=subject.data | {"traffic": []}).scenario
+    completed = complete_cluster(scenario, is_cluster_known=subject.is_cluster_known)
     data = subject.data
-    if not subject.is_cluster_known:
-        size = cluster_size(subject.scenario.services)
-        node = next(iter(size.pop("nodes").values()))
-        data = {**data, "cluster": {**data.get("cluster", {}), **size, "node": {}}}
-        data["cluster"]["node"] = {"cpus": node["cpus"], "memory": node["memory"]}
-        if node["generic"]:
-            names = (one.name for one in replace(subject, data=data).scenario.cluster.machines)
-            data["cluster"]["nodes"] = {name: {"generic": node["generic"]} for name in names}
-    subject = replace(subject, data=data, stacks=_with_labels_for_machines(subject))
-    guesses = []
-    for key, value, reason in missing_settings(subject.scenario):
-        is_trait = key.startswith("cluster.nodes.") and not _OF_MACHINES.search(key)
-        if not (is_trait and subject.is_cluster_known):
-            data, _ = assign(data, key, value)
-            guesses.append(Guess(key, flow(value), reason))
+    guesses = [Guess(entry.key, entry.value, entry.reason) for entry in completed.assumed]
+    for guess in guesses:
+        data, _ = assign(data, guess.key, Document(guess.value, guess.key).data)
     return replace(subject, data=data, guesses=guesses)
 
 
@@ -326,7 +313,7 @@ def _with_labels_for_machines(subject: Subject) -> dict[str, Json]:
         (spec.name, _key_of(text))
         for spec in subject.scenario.services
         for text in spec.task.placement.constraints
-        if on_labels(text) != text and (_OF_MACHINES.search(text) or not subject.is_cluster_known)
+        if adapt_constraint(text, is_cluster_known=subject.is_cluster_known) != text
     }
     stacks = deepcopy(dict(subject.stacks))
     for file in _files(stacks):

@@ -1,4 +1,4 @@
 """`simswarm plan`: deploys one stack over another, and tells what restarts.
 
-`stack_plan` makes the runs; `cluster` invents a swarm that the stacks fit on.
+`stack_plan` makes the runs; `names` tells a stack's own objects from external ones.
 """

@@ -10,24 +10,27 @@ secrets and configs) is taken to be there.
 from __future__ import annotations
 
 import itertools
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from simswarm.analysis.plan.cluster import cluster_size, for_assumed_cluster
 from simswarm.analysis.plan.names import with_stack_name
+from simswarm.analysis.surroundings import adapt_constraint, complete_cluster, dump_stated
 from simswarm.analysis.work_limit import check_work_limit
-from simswarm.docker.compose.model import NetworkConfig
-from simswarm.docker.compose.stacks import declared_secrets_and_configs
+from simswarm.docker.compose.stack_services import service_specs
 from simswarm.files.userfiles import open_file
 from simswarm.report.left_data import left_data
 from simswarm.runner.results.result import Json
 from simswarm.runner.runner import Progress, ScenarioRunner
 from simswarm.runner.state import ground_truth
 from simswarm.runner.state.view import ClusterView
+from simswarm.scenario.guesses import Guess
+from simswarm.scenario.loading.assume import assume
+from simswarm.scenario.loading.externals import existing_things, needed
 from simswarm.scenario.loading.load import load_for_plan
-from simswarm.scenario.loading.missing import missing_settings
-from simswarm.scenario.model import Event, Scenario
+from simswarm.scenario.loading.missing import external_settings
+from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.services import deployed_later
@@ -36,9 +39,7 @@ from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.base.words import plural
-from simswarm.swarm.manager.ca.bootstrap import INGRESS, PREDEFINED
 from simswarm.swarm.model.constraints import node_matches, parse
-from simswarm.swarm.model.secrets_configs import KINDS
 from simswarm.swarm.model.specs import GlobalJob, Replicated, ReplicatedJob, ServiceSpec, task_count
 from simswarm.swarm.model.volumes import node_data
 
@@ -49,8 +50,7 @@ MAX_REPLICAS = 2_000
 CHANGE = "change"
 _EMPTY = "simswarm: 1\nname: plan\n"
 NO_VARIABLES: Mapping[str, str] = {}
-Thing = tuple[str, str]
-"""A kind, such as `secret`, and a name in the swarm."""
+_NODE_TRAIT = re.compile(r"cluster\.nodes\.\w+\.(labels|engine_labels|hostname|platform)")
 ENDED = ("complete", "shutdown", "failed", "rejected", "remove", "orphaned")
 
 
@@ -98,6 +98,8 @@ class StackPlan:
     """The tasks that start, or may start, without data of their predecessors, a sentence each."""
     assumed_labels: tuple[str, ...] = ()
     """Labels and the like that nodes got because constraints ask for them: `db=true on w1`."""
+    assumed_settings: tuple[str, ...] = ()
+    """The other assumptions, such as the number and size of nodes: `cluster.workers=7 (…)`."""
 
 
 def plan_change(
@@ -136,21 +138,22 @@ def plan_change(
     before = given | {"env": given["env"] | old_env}
     stacks = _deployed(old, on, before), _deployed(new, on, given)
     deployed, wanted = with_stack_name(stacks, name)
-    first = _scenario(deployed, on, before)
-    start = _settled_at(first, seed, progress, old[0])
     kept = [service.name for service in wanted.services]
-    left = [service.name for service in first.services if service.name not in kept]
-    at = f"{start // SECOND}s"
-    change: list[Json] = [{"id": CHANGE, "at": at, "deploy": {"stack": wanted}}]
+    left = [service.name for service in deployed.services if service.name not in kept]
+    change: list[Json] = [{"id": CHANGE, "at": "0s", "deploy": {"stack": wanted}}]
     if left and prune:
         change.append({"after": CHANGE, "remove": left})
-    both = _scenario(deployed, on, before | {"events": change})
+    stated = _scenario(deployed, on, before | {"events": change})
+    both = _complete(stated, on)
+    first = both.model_copy(update={"events": ()})
+    start = _settled_at(first, seed, progress, old[0])
+    deploy = both.events[0].model_copy(update={"at": start // SECOND * SECOND})
+    both = both.model_copy(update={"events": (deploy, *both.events[1:])})
     runner = ScenarioRunner(both, seed=seed)
     runner.form()
     runner.advance(start)
     unsettled = _converge(runner, progress)
-    specs = [*first.services, *deployed_later(both)]
-    services = _read(runner, start, specs)
+    services = _read(runner, start, [*first.services, *deployed_later(both)])
     shape = f"{plural(both.cluster.managers, 'manager')}, {plural(both.cluster.workers, 'worker')}"
     for service in services:
         if service.name in left and not prune:
@@ -164,9 +167,10 @@ def plan_change(
         unsettled,
         seed,
         shape,
-        _assumed(wanted, _existing(first) | set(_things(deployed))),
+        _list_new_externals(stated, deployed, wanted),
         tuple(dict.fromkeys(_data_warnings(runner, start, services))),
-        () if on is not None else _labels(both),
+        () if _is_cluster_known(on) else _labels(both),
+        _list_assumptions(both, on),
     )
 
 
@@ -275,59 +279,23 @@ def _check_files(*files: Path) -> None:
 
 def _scenario(old: Stack, on: Scenario | None, given: Json) -> Scenario:
     """Return a scenario that deploys a stack at 0. `given`: more of its settings."""
-    settings: Json = {"stack": old, **given}
+    scenario = load_for_plan(_EMPTY, {"stack": old, **given})
     if on is None:
-        settings["cluster"] = given["cluster"] | cluster_size(old.services)
-    scenario = load_for_plan(_EMPTY, settings)
-    if on is None:
-        # a plan tells apart the external objects that only the new stack needs
-        missing = (one for one in missing_settings(scenario) if ".existing." not in one.key)
-        scenario = load_for_plan(_EMPTY, settings | {one.key: one.value for one in missing})
-    else:
-        scenario = scenario.model_copy(update={"cluster": on.cluster, "images": on.images})
-    existing = _existing(scenario)
-    there = existing | set(_things(old))
-    changed = tuple(_self_sufficient_event(event, there) for event in scenario.events)
-    stacks = (_self_sufficient(old, existing),)
-    return scenario.model_copy(update={"stack": stacks, "events": changed})
+        return scenario
+    if not _is_cluster_known(on):
+        on = Scenario.model_validate(dump_stated(on, ("simswarm", "name", "cluster", "images")))
+    return scenario.model_copy(update={"cluster": on.cluster, "images": on.images})
 
 
-def _existing(scenario: Scenario) -> set[Thing]:
-    """Return what the swarm has before any deploy."""
-    things = {("network", one.name) for one in (INGRESS, *PREDEFINED)}
-    for kinds, names in scenario.cluster.existing:
-        things.update((kinds.removesuffix("s"), name) for name in names)
-    return things
+def _is_cluster_known(on: Scenario | None) -> bool:
+    return on is not None and not on.origin.assumes
 
 
-def _self_sufficient_event(event: Event, there: Container[Thing]) -> Event:
-    if event.deploy is None:
-        return event
-    stack = _self_sufficient(event.deploy.stack, there)
-    return event.model_copy(update={"deploy": event.deploy.model_copy(update={"stack": stack})})
-
-
-def _self_sufficient(stack: Stack, there: Container[Thing]) -> Stack:
-    """Let a stack create the external objects that it needs and that are missing."""
-    config = stack.config
-    secrets_and_configs = {
-        kind: tuple(
-            (key, replace(one, external=False, data=b"external"))
-            if one.external and (kind, one.name) not in there
-            else (key, one)
-            for key, one in declared_secrets_and_configs(config, kind).items()
-        )
-        for kind in KINDS
-    }
-    config = replace(
-        config,
-        networks=tuple(
-            (key, NetworkConfig(one.name) if one.external else one) for key, one in config.networks
-        ),
-        secrets=secrets_and_configs["secret"],
-        configs=secrets_and_configs["config"],
-    )
-    return stack._replace(config=config)
+def _complete(scenario: Scenario, on: Scenario | None) -> Scenario:
+    """Add what either stack needs from the swarm."""
+    # The old stack needs its external objects even if the new stack would create them.
+    externals = list(external_settings(scenario.model_copy(update={"events": ()})))
+    return complete_cluster(assume(scenario, externals), is_cluster_known=_is_cluster_known(on))
 
 
 def _deployed(files: Sequence[Path], on: Scenario | None, given: Json) -> Stack:
@@ -341,27 +309,41 @@ def _deployed(files: Sequence[Path], on: Scenario | None, given: Json) -> Stack:
                 f"simulates at most {MAX_REPLICAS:,}; lower the number in a second file: "
                 "stack.yml,fewer.yml"
             )
-    return stack if on is not None else for_assumed_cluster(stack)
+    return _adapt_constraints(stack, is_cluster_known=_is_cluster_known(on))
 
 
-def _things(stack: Stack, *, external: bool = False) -> list[Thing]:
-    """Return the networks, secrets and configs of a stack; `external`: only those."""
-    config = stack.config
-    return [
-        *(("network", one.name or key) for key, one in config.networks if one.external >= external),
-        *(
-            (kind, one.name or key)
-            for kind in KINDS
-            for key, one in declared_secrets_and_configs(config, kind).items()
-            if one.external >= external
-        ),
-    ]
+def _adapt_constraints(stack: Stack, *, is_cluster_known: bool) -> Stack:
+    services = []
+    for service in stack.config.services:
+        placement = service.deploy.placement
+        constraints = tuple(
+            adapt_constraint(text, is_cluster_known=is_cluster_known)
+            for text in placement.constraints
+        )
+        deploy = replace(service.deploy, placement=replace(placement, constraints=constraints))
+        services.append(replace(service, deploy=deploy))
+    config = replace(stack.config, services=tuple(services))
+    return stack._replace(config=config, services=service_specs(config))
 
 
-def _assumed(new: Stack, there: Container[Thing]) -> tuple[str, ...]:
-    """Return what only the new stack takes to be there."""
-    needed = _things(new, external=True)
-    return tuple(f"{kind} {name}" for kind, name in needed if (kind, name) not in there)
+def _list_new_externals(scenario: Scenario, old: Stack, new: Stack) -> tuple[str, ...]:
+    """Return the networks, secrets and configs that only the new stack expects to exist."""
+    existing = existing_things(scenario) | {named for named, _ in needed(old.config)}
+    return tuple(
+        f"{kind} {name}"
+        for (kind, name), _ in needed(new.config)
+        if kind != "volume" and (kind, name) not in existing
+    )
+
+
+def _list_assumptions(scenario: Scenario, on: Scenario | None) -> tuple[str, ...]:
+    """Return the assumptions that a plan doesn't report as external objects or as labels."""
+    return tuple(
+        str(Guess(entry.key, entry.value, entry.reason))
+        for entry in scenario.assumed
+        if not entry.key.startswith("cluster.existing.")
+        and (_is_cluster_known(on) or not _NODE_TRAIT.match(entry.key))
+    )
 
 
 def _read(

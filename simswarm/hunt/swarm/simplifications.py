@@ -196,6 +196,9 @@ class _Passes:
         cluster = scenario.cluster
         counts = {"managers": cluster.managers, "workers": cluster.workers}
         data["cluster"] = counts | data.get("cluster", {})
+        if scenario.assumed:  # Shrinking changes the counts, so they are no longer assumptions.
+            keys = [f"cluster.{role}" for role in counts]
+            data["x-assumed"] = [entry for entry in data["x-assumed"] if entry["key"] not in keys]
         if self._control.needs_faults:
             return simpler(data)
         return (

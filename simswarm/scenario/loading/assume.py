@@ -1,4 +1,4 @@
-"""Completes a scenario that has no `cluster` with what its stacks need (`missing.py`).
+"""Completes a scenario that has no `cluster` with what its stacks need.
 
 The values are put into the scenario, and listed under `x-assumed`. So a locked scenario holds them
 as they were, and they can be taken out again when a setting changes what they depend on.
@@ -11,27 +11,33 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from simswarm.scenario.loading.missing import missing_settings
+from simswarm.scenario.loading.default_cluster import choose_capacity
+from simswarm.scenario.loading.missing import Setting
 from simswarm.scenario.loading.write import flow
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.scenario import Assumption
 from simswarm.scenario.text.settings import BadPath, assign, steps
 
 
-def with_assumed(scenario: Scenario) -> Scenario:
-    """Return a scenario with its missing settings."""
-    missing = missing_settings(scenario)
-    if not missing:
+def with_capacity(scenario: Scenario) -> Scenario:
+    """Return a scenario whose nodes suffice, in number and size, for its initial stacks."""
+    return assume(scenario, choose_capacity(scenario.services, scenario.cluster))
+
+
+def assume(scenario: Scenario, settings: Sequence[Setting]) -> Scenario:
+    """Apply settings of `cluster` and `images`, and add them to the scenario's assumptions."""
+    if not settings:
         return scenario
     parts = {"simswarm", "name", "cluster", "images"}
     data = scenario.model_dump(include=parts, exclude_unset=True)
-    for key, value, _ in missing:
-        data, _ = assign(data, key, value)
     try:
+        for key, value, _ in settings:
+            data, _ = assign(data, key, value)
         changed = Scenario.model_validate(data)
-    except ValidationError:  # a name that no swarm accepts: the deploy will fail, and say so
+    except (BadPath, ValidationError):  # an unusable name: the deploy will fail, and say so
         return scenario
-    assumed = tuple(Assumption(key=key, value=flow(one), reason=why) for key, one, why in missing)
+    added = (Assumption(key=key, value=flow(value), reason=why) for key, value, why in settings)
+    assumed = (*scenario.assumed, *added)
     update = {"cluster": changed.cluster, "images": changed.images, "assumed": assumed}
     return scenario.model_copy(update=update)
 

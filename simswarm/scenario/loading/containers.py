@@ -77,7 +77,7 @@ def refused_settings(spec: ServiceSpec, scenario: Scenario | None) -> Iterator[R
         hint = next((hint for part, hint in _HINTS.items() if part in error), "")
         if "CPUs available" in error:
             cpus = -(-spec.task.limits.nano_cpus // CPU)
-            hint = setting_hint(scenario, f"cluster: {{node: {{cpus: {cpus}}}}}")
+            hint = setting_hint(None, f"cluster: {{node: {{cpus: {cpus}}}}}")
         name = f"'{spec.name}'" if spec.name else "this service"
         yield Refused(key, f"no container of {name} can start: {error}", hint)
 

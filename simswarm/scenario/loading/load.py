@@ -32,9 +32,10 @@ from simswarm.files.problems import (
 from simswarm.files.yamltext import Document, Path
 from simswarm.scenario.grammar.moments import event_id
 from simswarm.scenario.inference import infer
-from simswarm.scenario.loading.assume import with_assumed, without_assumed
+from simswarm.scenario.loading.assume import assume, with_capacity, without_assumed
 from simswarm.scenario.loading.containers import container_lints
 from simswarm.scenario.loading.lint import NO_EFFECT, external_lints, lint, service_lints
+from simswarm.scenario.loading.missing import missing_settings
 from simswarm.scenario.loading.names import resolve_hostnames
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import find_unknown_nodes, reference_problems
@@ -313,16 +314,18 @@ class _Loader:
         reading = self._scenario(data)
         if reading is None:
             return None, self._problems
+        if assumes and not is_locked:  # first, because events may name the added nodes
+            reading = reading._replace(scenario=with_capacity(reading.scenario))
         self._problems += reference_problems(reading)
         described = reading.scenario.cluster.nodes if self._is_interactive else ()
         self._problems += find_unknown_nodes(reading, set(filter(_NODE.fullmatch, described)))
         if reading.is_partial:
             return None, self._problems
-        self._problems += self._grid_problems(reading)
+        self._problems += self._grid_problems(reading, assumes=assumes)
         scenario = self._finished(resolve_hostnames(reading.scenario), settings, assumes=assumes)
         is_valid = not any(problem.is_error for problem in self._problems)
         if assumes and is_valid and not is_locked and not self._as_written:
-            scenario = with_assumed(scenario)
+            scenario = assume(scenario, missing_settings(scenario))
         return reading._replace(scenario=scenario), self._problems
 
     def _finished(self, scenario: Scenario, settings: Settings, *, assumes: bool) -> Scenario:
@@ -447,7 +450,7 @@ class _Loader:
             for index, item in enumerate(items):
                 item._origin = Origin(file, self._document.place((key, index)).line)
 
-    def _grid_problems(self, reading: Reading) -> list[Problem]:
+    def _grid_problems(self, reading: Reading, *, assumes: bool) -> list[Problem]:
         """Check that every value of a sweep's grid is valid at its path."""
         sweep = reading.scenario.sweep
         found: list[Problem] = []
@@ -471,10 +474,14 @@ class _Loader:
                     hint = "give it one value under `env`, or rename it if it is no secret"
                     found.append(self._document.problem("E172", message, where[:3], hint, key=True))
                     break
-                found += self._grid_value_problems(data, where, path)
+                found += self._grid_value_problems(
+                    data, where, path, grows=assumes and path != "cluster"
+                )
         return found
 
-    def _grid_value_problems(self, data: Any, where: Path, path: str) -> list[Problem]:
+    def _grid_value_problems(
+        self, data: Any, where: Path, path: str, *, grows: bool
+    ) -> list[Problem]:
         prepared, stacks = self._prepare("x", data)
         wrong = [problem for problem in stacks.problems if problem.is_error]
         try:
@@ -484,6 +491,7 @@ class _Loader:
             others = varied.sweep.grid.keys() - {path} if varied.sweep else set()
             if not any(other.startswith(("cluster", "events")) for other in others):
                 reported = {problem.message for problem in self._problems}
+                varied = with_capacity(varied) if grows else varied
                 reading = Reading(varied, self._document, data, tuple(stacks.read))
                 unknown = find_unknown_nodes(reading)
                 wrong += [problem for problem in unknown if problem.message not in reported]

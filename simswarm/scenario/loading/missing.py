@@ -1,7 +1,8 @@
 """Finds what the stacks of a scenario need and the scenario doesn't provide: labels, host names and
-platforms of nodes, their CPUs, external objects, plugins, and the duration of jobs.
+platforms of nodes, external objects, plugins, and the duration of jobs.
 
-Not here: adding them (`assume.py`), or asking for them in hints (`lint.py`, `placement.py`).
+Not here: the number and size of default nodes (`default_cluster.py`), adding the settings
+(`assume.py`), or asking for them in hints (`lint.py`, `placement.py`).
 """
 
 from __future__ import annotations
@@ -11,12 +12,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from simswarm.docker.client.commands.node import NodeUpdateCommand
-from simswarm.scenario.grammar.quantities import BILLION
 from simswarm.scenario.loading.externals import existing_things, needed
 from simswarm.scenario.loading.node_traits import choose_traits, node_settings
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.images import plain_name
-from simswarm.scenario.model.machines import DEFAULT_CPUS
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.model.constraints import Constraint, Subject, parse
 from simswarm.swarm.model.specs import GlobalJob, ReplicatedJob, ServiceSpec
@@ -38,8 +37,7 @@ def missing_settings(scenario: Scenario) -> list[Setting]:
     services = [spec for stack in scenario.all_stacks for spec in stack.services]
     return [
         *trait_settings(scenario, services),
-        *_cpus(scenario, services),
-        *_externals(scenario),
+        *external_settings(scenario),
         *_plugins(scenario, services),
         *job_settings(scenario, services),
     ]
@@ -77,21 +75,13 @@ def trait_settings(scenario: Scenario, services: Sequence[ServiceSpec]) -> Itera
             (part,) = node_settings([trait])
             key, value = f"cluster.nodes.{name}.{part}", merged[part]
             if isinstance(value, dict):
-                key, value = key + _step(trait.label), trait.value
+                key, value = key + path_step(trait.label), trait.value
             found[key] = Setting(key, value, f"a constraint of {user.name}")
         yield from found.values()
 
 
-def _cpus(scenario: Scenario, services: Sequence[ServiceSpec]) -> Iterator[Setting]:
-    """Yield enough CPUs for the largest limit: an engine refuses one above its own number."""
-    largest = max(services, key=lambda spec: spec.task.limits.nano_cpus, default=None)
-    if largest and scenario.cluster.node.cpus is None:
-        cpus = -(-largest.task.limits.nano_cpus // BILLION)
-        if cpus * BILLION > DEFAULT_CPUS:
-            yield Setting("cluster.node.cpus", cpus, f"a limit of {largest.name}")
-
-
-def _externals(scenario: Scenario) -> Iterator[Setting]:
+def external_settings(scenario: Scenario) -> Iterator[Setting]:
+    """Yield the external objects that stacks use and nothing creates."""
     if not scenario.cluster.formed:
         return
     there = existing_things(scenario)
@@ -122,7 +112,7 @@ def _plugins(scenario: Scenario, services: Sequence[ServiceSpec]) -> Iterator[Se
     secrets = (secret for stack in scenario.all_stacks for _, secret in stack.config.secrets)
     for driver in dict.fromkeys(secret.driver for secret in secrets):
         if driver and driver not in cluster.secret_drivers:
-            yield Setting(f"cluster.secret_drivers{_step(driver)}", {}, "used by the stack")
+            yield Setting(f"cluster.secret_drivers{path_step(driver)}", {}, "used by the stack")
 
 
 def job_settings(scenario: Scenario, services: Iterable[ServiceSpec]) -> Iterator[Setting]:
@@ -140,6 +130,6 @@ def job_settings(scenario: Scenario, services: Iterable[ServiceSpec]) -> Iterato
             yield Setting(f"images[{json.dumps(name)}].job", JOB_TIME, f"{spec.name} is a job")
 
 
-def _step(key: str) -> str:
+def path_step(key: str) -> str:
     """Return a key as a step of a path."""
     return f'["{key}"]' if "." in key else f".{key}"

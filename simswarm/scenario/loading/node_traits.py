@@ -19,11 +19,12 @@ from simswarm.scenario.model.machines import ARCHITECTURES, SYSTEMS, Platform, i
 from simswarm.swarm.base.values import label, labels, replace
 from simswarm.swarm.model.constraints import Constraint, Subject, node_matches, parse
 from simswarm.swarm.model.objects import Node, NodeDescription
-from simswarm.swarm.model.specs import NodeRole, NodeSpec, ServiceSpec, task_count
+from simswarm.swarm.model.specs import NodeRole, NodeSpec, Resources, ServiceSpec, task_count
 from simswarm.swarm.model.volumes import node_data
 
 SPREAD = 3
 _NODE_NAME = re.compile(r"[mw][0-9]+", re.IGNORECASE)
+_MACHINE = re.compile(r"\s*node\.(hostname|id|ip|platform\.(os|arch))\s*[=!]=", re.IGNORECASE)
 
 Constraints = tuple[Constraint, ...]
 Traits = dict[str, list[Constraint]]
@@ -55,11 +56,26 @@ def may_mean(target: targets.Target, node: Node) -> bool:
     return is_manager
 
 
+def resource_amounts(resources: Resources) -> Mapping[str, int]:
+    """Return resources by their keys under `cluster.nodes.NAME`."""
+    amounts = {"cpus": resources.nano_cpus, "memory": resources.memory_bytes}
+    for resource in resources.generic:
+        key = f"generic.{resource.kind}"
+        amounts[key] = amounts.get(key, 0) + (1 if resource.value else resource.count)
+    return amounts
+
+
+def host_ports(spec: ServiceSpec) -> set[tuple[int, str]]:
+    """Return the number and protocol of each port that a task occupies on its node."""
+    ports = () if spec.endpoint is None else spec.endpoint.ports
+    return {
+        (port.published, port.protocol) for port in ports if port.mode == "host" and port.published
+    }
+
+
 def tasks_per_node(spec: ServiceSpec) -> int:
     """Return the most tasks of a service that one node may run; 0: there is no limit."""
-    ports = () if spec.endpoint is None else spec.endpoint.ports
-    has_host_port = any(port.mode == "host" and port.published for port in ports)
-    return 1 if has_host_port else spec.task.placement.max_replicas
+    return 1 if host_ports(spec) else spec.task.placement.max_replicas
 
 
 def nodes_needed(spec: ServiceSpec) -> int:
@@ -79,6 +95,17 @@ def is_possible(constraint: Constraint) -> bool:
         Subject.ARCHITECTURE: value.lower() in ARCHITECTURES,
     }
     return constraint.equal and possible.get(constraint.subject, False)
+
+
+def rewrite_machine_constraint(text: str) -> str:
+    """Turn a constraint on a machine into one on a label, if no node setting can satisfy it."""
+    (constraint,) = parse([text])
+    if not _MACHINE.match(text) or is_possible(constraint):
+        return text
+    is_met = any(node_matches([constraint], node) for node in nodes_of(Cluster()))
+    if is_met and constraint.subject is not Subject.ID:
+        return text
+    return f"node.labels.{text.lstrip()}"
 
 
 def with_traits(node: Node, traits: Iterable[Constraint]) -> Node:

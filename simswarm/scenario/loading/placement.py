@@ -5,7 +5,7 @@ The hints for constraints are chosen together, so that all of them can be follow
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from math import ceil
 from typing import NamedTuple
 
@@ -17,6 +17,7 @@ from simswarm.scenario.loading.node_traits import (
     choose_traits,
     node_settings,
     nodes_of,
+    resource_amounts,
     tasks_per_node,
     with_traits,
 )
@@ -28,7 +29,7 @@ from simswarm.scenario.model.machines import REPORTED_AS
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.constraints import Constraint, Subject, node_matches
 from simswarm.swarm.model.objects import Node
-from simswarm.swarm.model.specs import Global, Replicated, Resources, ServiceSpec
+from simswarm.swarm.model.specs import Global, Replicated, ServiceSpec
 
 _ASSUMED = "; without any `cluster`, a run assumes such a setting"
 
@@ -169,17 +170,8 @@ def _too_few_nodes(placed: _Placed) -> Iterator[Problem]:
     yield stack.document.problem("W206", message, path, hint)
 
 
-def _amounts(resources: Resources) -> Mapping[str, int]:
-    """Return resources by their keys under `cluster.nodes.NAME`."""
-    amounts = {"cpus": resources.nano_cpus, "memory": resources.memory_bytes}
-    for one in resources.generic:
-        key = f"generic.{one.kind}"
-        amounts[key] = amounts.get(key, 0) + (1 if one.value else one.count)
-    return amounts
-
-
 def _size(node: Node, key: str) -> int:
-    return _amounts(node.description.resources).get(key, 0) if node.description else 0
+    return resource_amounts(node.description.resources).get(key, 0) if node.description else 0
 
 
 def _in_words(key: str, amount: int) -> str:
@@ -196,7 +188,7 @@ def _too_small_nodes(scenario: Scenario, placed: Sequence[_Placed]) -> Iterator[
     at_start = [one for one in placed if any(one.spec is spec for spec in scenario.services)]
     reported = set()
     for one in placed:
-        for key, amount in _amounts(one.spec.task.reservations).items():
+        for key, amount in resource_amounts(one.spec.task.reservations).items():
             if not amount or key in reported:
                 continue
             if why := _lack_of_one(one, key) or _lack_of_all(one, at_start, key):
@@ -217,7 +209,7 @@ def _task_count(placed: _Placed) -> int:
 
 def _lack_of_one(placed: _Placed, key: str) -> str:
     spec = placed.spec
-    amount = _amounts(spec.task.reservations)[key]
+    amount = resource_amounts(spec.task.reservations)[key]
     rooms = [_size(node, key) // amount for node in placed.nodes]
     room = sum(map(bool, rooms)) if isinstance(spec.mode, Global) else sum(rooms)
     count = _task_count(placed) if isinstance(spec.mode, Replicated | Global) else 1
@@ -233,7 +225,7 @@ def _lack_of_all(placed: _Placed, services: Sequence[_Placed], key: str) -> str:
     """Compare the size of a service's nodes with all reservations that must be met there."""
     names = {node.name for node in placed.nodes}
     total = sum(
-        _task_count(one) * _amounts(one.spec.task.reservations).get(key, 0)
+        _task_count(one) * resource_amounts(one.spec.task.reservations).get(key, 0)
         for one in services
         if all(node.name in names for node in one.nodes)
     )
@@ -241,40 +233,6 @@ def _lack_of_all(placed: _Placed, services: Sequence[_Placed], key: str) -> str:
     if total <= size:
         return ""
     return f"services reserve {_in_words(key, total)} on nodes with {_in_words(key, size)} in all"
-
-
-def sufficient_size(scenario: Scenario, key: str) -> int:
-    """Return a size of nodes with which the first stacks fit, in whatever order tasks are placed.
-
-    A task finds no room only if each of its nodes is nearly full, and they can't all hold more than
-    their average.
-
-    Args:
-        scenario: Its nodes have the labels and names that constraints ask for.
-        key: `cpus` (the result is in billionths) or `memory` (in bytes).
-    """
-    nodes = nodes_of(scenario.cluster)
-    reserving = []
-    for spec in scenario.services:
-        constraints = known_constraints(scenario, spec) or ()
-        names = {node.name for node in nodes if node_matches(constraints, node)}
-        amount = _amounts(spec.task.reservations)[key]
-        if amount and names and spec.mode != Replicated(0):
-            reserving.append((spec, names, amount))
-    # an engine refuses a limit above its number of CPUs
-    limits = (spec.task.limits.nano_cpus for spec in scenario.services if key == "cpus")
-    size = max(limits, default=0)
-    for _, names, amount in reserving:
-        total = sum(_most_tasks(spec, len(names & own)) * each for spec, own, each in reserving)
-        size = max(size, amount + (total - amount) // len(names))
-    return size
-
-
-def _most_tasks(spec: ServiceSpec, nodes: int) -> int:
-    """Return how many tasks of a service may run on so many of its nodes; of a job, one on each."""
-    if not nodes or not isinstance(spec.mode, Replicated):
-        return nodes
-    return min(spec.mode.replicas, tasks_per_node(spec) * nodes or spec.mode.replicas)
 
 
 def _size_hint(nodes: Sequence[Node], key: str) -> str:

@@ -11,8 +11,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from simswarm.files.yamltext import Padded, Real, plain_scalar
+from simswarm.scenario.loading.default_cluster import choose_capacity
 from simswarm.scenario.loading.missing import missing_settings
-from simswarm.scenario.model import Event, Scenario
+from simswarm.scenario.model import Cluster, Event, Scenario
 
 NARROW = 90
 """Maximum length of a value that stays on one line."""
@@ -24,6 +25,10 @@ def lock(scenario: Scenario) -> str:
     data = scenario.model_dump(exclude_none=True)
     if not scenario.assumed and not scenario.origin.assumes:
         del data["x-assumed"]
+    else:
+        # A written count would pass for the user's choice when a sweep changes the stack.
+        for role in {"managers", "workers"} - scenario.cluster.model_fields_set:
+            del data["cluster"][role]
     for name, image in scenario.images.items():
         for field in image.guessed_times:
             del data["images"][name][field]
@@ -33,7 +38,11 @@ def lock(scenario: Scenario) -> str:
 def written(scenario: Scenario, remark: str = "") -> str:
     """Return the file's text, with a comment at the top."""
     data = scenario.model_dump(exclude_none=True, exclude_defaults=True)
-    if "cluster" not in data and not scenario.assumed and missing_settings(scenario):
+    if (
+        "cluster" not in data
+        and not scenario.assumed
+        and (missing_settings(scenario) or choose_capacity(scenario.services, Cluster()))
+    ):
         data["cluster"] = {}  # else they would be made up
     if scenario.events:
         data["events"] = [_shortened(event) for event in scenario.events]

@@ -89,8 +89,11 @@ class Clock(FrozenModel):
     """The drift of the monotonic clock, which timers use."""
 
 
+MAX_GENERIC_COUNT = 2**31 - 1
+
+
 def _amount(value: object) -> int | tuple[str, ...]:
-    if isinstance(value, int) and not isinstance(value, bool) and 0 <= value < 2**31:
+    if isinstance(value, int) and not isinstance(value, bool) and 0 <= value <= MAX_GENERIC_COUNT:
         return value
     if isinstance(value, list | tuple) and value and all(isinstance(one, str) for one in value):
         return tuple(value)

@@ -1,0 +1,209 @@
+"""Chooses the number and size of nodes for a scenario without `cluster`.
+
+Both depend only on the services of the initial stacks. Events can therefore exhaust the cluster,
+and a sweep over the number of nodes compares nodes of the same size.
+
+Not here: labels, host names and external objects (`missing.py`).
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import NamedTuple
+
+from simswarm.scenario.grammar.quantities import BILLION, LARGEST
+from simswarm.scenario.loading.missing import Setting, path_step
+from simswarm.scenario.loading.node_traits import (
+    SPREAD,
+    choose_traits,
+    host_ports,
+    nodes_needed,
+    nodes_of,
+    resource_amounts,
+    rewrite_machine_constraint,
+    tasks_per_node,
+    with_traits,
+)
+from simswarm.scenario.model import Cluster
+from simswarm.scenario.model.cluster import MAX_GENERIC_COUNT
+from simswarm.scenario.model.machines import DEFAULT_CPUS, DEFAULT_MEMORY
+from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.values import replace
+from simswarm.swarm.model.constraints import Subject, node_matches, parse
+from simswarm.swarm.model.specs import Global, Replicated, ReplicatedJob, ServiceSpec, UpdateOrder
+
+_NODE_COUNTS = {"workers": range(3, 101), "managers": range(3, 50, 2)}
+"""The counts to choose from. The limits keep one number in a stack from exhausting the machine."""
+
+
+class _Placement(NamedTuple):
+    """A service, and the names of the nodes that satisfy its constraints."""
+
+    spec: ServiceSpec
+    nodes: frozenset[str]
+
+
+def choose_capacity(services: Sequence[ServiceSpec], given: Cluster) -> list[Setting]:
+    """Return the settings that enlarge the default cluster until some services fit.
+
+    Args:
+        services: The services of the initial stacks.
+        given: The values that the user has set, as with `--set`. They are never replaced.
+    """
+    services = list(_rewrite_constraints(services))
+    if not any(map(_has_requirements, services)):
+        return []
+    cluster, settings = Cluster(), []
+    for role in _NODE_COUNTS:
+        if setting := _choose_count(cluster, role, services):
+            cluster = cluster.model_copy(update={role: setting.value})
+            if role not in given.model_fields_set:
+                given = given.model_copy(update={role: setting.value})
+                settings.append(setting)
+    placements = _place(cluster, services)
+    return [*settings, *_choose_size(placements, given), *_choose_generic(placements, given)]
+
+
+def _has_requirements(spec: ServiceSpec) -> bool:
+    task = spec.task
+    reserves = any(resource_amounts(task.reservations).values())
+    return any((reserves, task.limits.nano_cpus, task.placement.constraints, tasks_per_node(spec)))
+
+
+def _rewrite_constraints(services: Sequence[ServiceSpec]) -> Iterator[ServiceSpec]:
+    """Yield services as `audit` and `plan` deploy them, so that all commands count alike."""
+    for spec in services:
+        with suppress(InvalidSpec):  # The loader reports a malformed constraint.
+            constraints = tuple(map(rewrite_machine_constraint, spec.task.placement.constraints))
+            placement = replace(spec.task.placement, constraints=constraints)
+            yield replace(spec, task=replace(spec.task, placement=placement))
+
+
+def _place(cluster: Cluster, services: Sequence[ServiceSpec]) -> list[_Placement]:
+    """Find the eligible nodes of each service with tasks, given the labels that a run assumes."""
+    traits = choose_traits(cluster, services)
+    nodes = [with_traits(node, traits.get(node.name, ())) for node in nodes_of(cluster)]
+    placements = []
+    for spec in services:
+        if spec.mode != Replicated(0):
+            constraints = parse(spec.task.placement.constraints)
+            names = frozenset(node.name for node in nodes if node_matches(constraints, node))
+            placements.append(_Placement(spec, names))
+    return placements
+
+
+# ── the number of nodes ──────────────────────────────────────────────────────────────────────
+
+
+def _choose_count(cluster: Cluster, role: str, services: Sequence[ServiceSpec]) -> Setting | None:
+    """Return a larger number of `workers` or `managers`, if that lets another service fit.
+
+    The nodes of that role can then run their services without help from the other role.
+    """
+    worker = nodes_of(cluster)[-1]
+
+    def choose_role(spec: ServiceSpec) -> str:
+        constraints = parse(spec.task.placement.constraints)
+        on_role = [constraint for constraint in constraints if constraint.subject is Subject.ROLE]
+        return "workers" if node_matches(on_role, worker) else "managers"
+
+    def find_unfit_with(count: int) -> set[str]:
+        grown = cluster.model_copy(update={role: count})
+        names = frozenset(grown.worker_names if role == "workers" else grown.manager_names)
+        placements = [_Placement(spec, nodes & names) for spec, nodes in _place(grown, services)]
+        return _find_unfit(placements) & of_role
+
+    of_role = {spec.name for spec in services if choose_role(spec) == role}
+    unfit = _find_unfit(_place(cluster, services)) & of_role
+    if not unfit:
+        return None
+    counts = _NODE_COUNTS[role][: sum(nodes_needed(spec) + SPREAD for spec in services)]
+    never_fit = find_unfit_with(counts[-1])
+    if unfit <= never_fit:
+        return None
+    index = bisect_left(counts, True, key=lambda count: find_unfit_with(count) <= never_fit)
+    return Setting(f"cluster.{role}", counts[index], f"to place {min(unfit - never_fit)}")
+
+
+def _find_unfit(placements: Sequence[_Placement]) -> set[str]:
+    """Return the services with too few nodes, if other users of their host ports come first."""
+    publishers = [(other, ports) for other in placements if (ports := host_ports(other.spec))]
+    unfit = set()
+    for spec, nodes in placements:
+        own_ports = host_ports(spec)
+        occupied = sum(
+            _count_tasks(other.spec, len(nodes & other.nodes))
+            for other, ports in publishers
+            if other.spec is not spec and ports & own_ports
+        )
+        # The tasks of a job can take turns on one node.
+        needed = nodes_needed(spec) if isinstance(spec.mode, Replicated) else 1
+        if len(nodes) - occupied < needed:
+            unfit.add(spec.name)
+    return unfit
+
+
+def _count_tasks(spec: ServiceSpec, nodes: int, *, during_update: bool = False) -> int:
+    """Return the most tasks of a service that run at once on so many of its eligible nodes."""
+    match spec.mode:
+        case Replicated(replicas=count) | ReplicatedJob(max_concurrent=count) if nodes:
+            tasks = count
+        case _:
+            tasks = nodes
+    update = spec.update
+    if during_update and update is not None and update.order is UpdateOrder.START_FIRST:
+        # A global task is replaced on its own node, so every node needs capacity for two.
+        is_global = isinstance(spec.mode, Global)
+        tasks += tasks if is_global else min(tasks, update.parallelism or tasks)
+    return min(tasks, tasks_per_node(spec) * nodes or tasks)
+
+
+# ── the size of nodes ────────────────────────────────────────────────────────────────────────
+
+
+def _choose_size(placements: Sequence[_Placement], given: Cluster) -> Iterator[Setting]:
+    """Double the default CPUs and memory until they suffice."""
+    for resource, default in (("cpus", DEFAULT_CPUS), ("memory", DEFAULT_MEMORY)):
+        needed, reason = max(_list_demands(placements, resource), default=(0, ""))
+        if default < needed <= LARGEST and getattr(given.node, resource) is None:
+            size = default
+            while size < needed:
+                size *= 2
+            value = size // BILLION if resource == "cpus" else f"{size >> 30}g"
+            yield Setting(f"cluster.node.{resource}", value, reason)
+
+
+def _choose_generic(placements: Sequence[_Placement], given: Cluster) -> Iterator[Setting]:
+    """Give every node the generic resources, such as GPUs, that services reserve."""
+    kinds = {resource.kind for spec, _ in placements for resource in spec.task.reservations.generic}
+    # If the user has put a resource on some nodes, the other nodes are meant to lack it.
+    kinds -= {kind for node in given.nodes.values() for kind in node.generic}
+    for kind in sorted(kinds):
+        needed, reason = max(_list_demands(placements, f"generic.{kind}"), default=(0, ""))
+        if 0 < needed <= MAX_GENERIC_COUNT:
+            for name in (*given.manager_names, *given.worker_names):
+                yield Setting(f"cluster.nodes.{name}.generic{path_step(kind)}", needed, reason)
+
+
+def _list_demands(placements: Sequence[_Placement], resource: str) -> Iterator[tuple[int, str]]:
+    """Yield the amount of a resource that each service needs its nodes to have, with the reason.
+
+    The least loaded of a service's nodes has at most their average load, so a task fits if a node
+    can hold that average and the task.
+    """
+    reserving = [
+        (spec, nodes, amount)
+        for spec, nodes in placements
+        if nodes and (amount := resource_amounts(spec.task.reservations).get(resource, 0))
+    ]
+    for spec, nodes, amount in reserving:
+        total = sum(
+            _count_tasks(other, len(nodes & other_nodes), during_update=True) * other_amount
+            for other, other_nodes, other_amount in reserving
+        )
+        yield amount + (total - amount) // len(nodes), f"for the reservations of {spec.name}"
+    if resource == "cpus":  # An engine refuses a limit above its number of CPUs.
+        for spec, _ in placements:
+            yield spec.task.limits.nano_cpus, f"a limit of {spec.name}"

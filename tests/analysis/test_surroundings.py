@@ -1,0 +1,73 @@
+"""`audit` and `plan` put a stack on the same nodes as `run` and `init`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from simswarm.analysis.audit.subject import read_subject
+from simswarm.analysis.plan import stack_plan
+from simswarm.cli.app import run
+from simswarm.runner.runner import ScenarioRunner
+from simswarm.scenario.loading.load import load_scenario
+
+STACK, ON = Path("stack.yml"), Path("on.yaml")
+DEMANDING = """\
+version: "3.9"
+services:
+  web: {image: "web:1", deploy: {replicas: 7, placement: {max_replicas_per_node: 1}}}
+  db:
+    image: db:1
+    deploy:
+      placement: {constraints: [node.hostname == db01]}
+      resources:
+        reservations:
+          memory: 20G
+          generic_resources: [{discrete_resource_spec: {kind: gpu, value: 2}}]
+"""
+
+
+@pytest.fixture(autouse=True)
+def in_directory_with_stack(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    STACK.write_text(DEMANDING)
+
+
+def test_run_init_audit_and_plan_choose_the_same_nodes_and_say_so(monkeypatch, capsys):
+    scenarios = []
+
+    def record_runner(scenario, **options):
+        scenarios.append(scenario)
+        return ScenarioRunner(scenario, **options)
+
+    monkeypatch.setattr(stack_plan, "ScenarioRunner", record_runner)
+    Path("bare.yaml").write_text(
+        "simswarm: 1\nstack: stack.yml\nexpect: [converged: {within: 20s}]"
+    )
+    subject = read_subject([STACK], None, {})
+    reports = [" ".join(map(str, subject.guesses))]
+    for command in (["run", "bare.yaml"], ["plan", "stack.yml", "stack.yml"]):
+        assert run(command) == 0
+        reports.append("".join(capsys.readouterr()))
+    for report in reports:
+        assert "cluster.workers=7" in report
+        assert "cluster.node.memory=32g" in report
+    assert run(["init", "stack.yml"]) == 0
+    scenarios += [subject.scenario, load_scenario("scenario.yaml")]
+    expected = load_scenario("bare.yaml").cluster.machines
+    assert [scenario.cluster.machines for scenario in scenarios] == [expected] * 4
+
+
+def test_a_known_cluster_that_equals_the_default_does_not_grow():
+    ON.write_text("simswarm: 1\ncluster: {managers: 3, workers: 3}")
+    assert read_subject([STACK], ON, {}).scenario.cluster == load_scenario(ON).cluster
+
+
+def test_the_nodes_assumed_for_the_stack_of_on_are_not_inherited():
+    ON.write_text("simswarm: 1\nstack: stack.yml")
+    small = Path("small.yml")
+    small.write_text('version: "3.9"\nservices: {web: {image: "web:1"}}')
+    assert read_subject([small], ON, {}).scenario.cluster.workers == 3
+    plan = stack_plan.plan_change(small, small, on=load_scenario(ON))
+    assert plan.cluster == "3 managers, 3 workers"
