@@ -199,6 +199,8 @@ class _Chooser:
             node.name: _Candidate(node, cluster.nodes.get(node.name, plain), [], [])
             for node in nodes
         }
+        self._unused: dict[Constraints, dict[str, _Candidate]] = {}
+        """The nodes, by name, that may still be chosen for each set of constraints."""
         self._limits = _limits(services)
         self._hostnames = {node.hostname.lower() for node in nodes}
         """The host names that are taken."""
@@ -212,18 +214,23 @@ class _Chooser:
     def add_node(self, constraints: Constraints, *, is_first: bool) -> None:
         """Let one more node satisfy these constraints, if one can. The first may exceed limits."""
         everyone = self.candidates.values()
-        satisfying = [one for one in everyone if node_matches(constraints, one.node)]
-        choices = [
-            (one, lacking)
-            for one in satisfying or everyone
-            if constraints not in one.users
-            and (lacking := self._lacking(one, constraints)) is not None
-        ]
-        within_limits = (choice for choice in choices if not any(map(self._is_used_up, choice[1])))
-        if chosen := next(within_limits, choices[0] if choices and is_first else None):
+        if is_first:
+            satisfying = [other for other in everyone if node_matches(constraints, other.node)]
+            self._unused[constraints] = {other.node.name: other for other in satisfying or everyone}
+        chosen = None
+        for candidate in self._unused[constraints].values():
+            if (lacking := self._lacking(candidate, constraints)) is None:
+                continue
+            if not any(map(self._is_used_up, lacking)):
+                chosen = candidate, lacking
+                break
+            if is_first and chosen is None:
+                chosen = candidate, lacking
+        if chosen is not None:
             candidate, traits = chosen
             candidate.traits.extend(traits)
             candidate.users.append(constraints)
+            del self._unused[constraints][candidate.node.name]
             self._hostnames |= {t.value.lower() for t in traits if t.subject is Subject.HOSTNAME}
 
     def _lacking(self, candidate: _Candidate, constraints: Constraints) -> list[Constraint] | None:
