@@ -19,7 +19,7 @@ from simswarm.docker.client.spec_changes import without_none
 from simswarm.runner.client import ClientRequest
 from simswarm.runner.state.events import stack_deployment
 from simswarm.runner.state.view import ClusterView
-from simswarm.scenario.model import actions, service_actions
+from simswarm.scenario.model import actions
 from simswarm.swarm.model.objects import Network
 from simswarm.swarm.model.specs import (
     Availability,
@@ -154,13 +154,13 @@ def service_change(action: actions.Update) -> ServiceChange:
     )
 
 
-def _resources(path: str, amount: service_actions.Resources | None) -> dict[str, Any]:
+def _resources(path: str, amount: actions.Resources | None) -> dict[str, Any]:
     if amount is None:
         return {}
     return {f"{path}.nano_cpus": amount.cpus, f"{path}.memory_bytes": amount.memory}
 
 
-def _policy(path: str, config: service_actions.UpdateConfig | None) -> dict[str, Any]:
+def _policy(path: str, config: actions.UpdateConfig | None) -> dict[str, Any]:
     if config is None:
         return {}
     return {

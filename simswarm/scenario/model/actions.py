@@ -13,11 +13,13 @@ Not here: carrying them out (`runner/event_executor.py`), those that can't be ru
 """
 
 import base64
+import re
 import zlib
 from collections.abc import Mapping
 from typing import Annotated, Any, ClassVar, Literal, Self, TypeAlias
 
-from pydantic import ConfigDict, Field, RootModel, model_validator
+from pydantic import ConfigDict, Field, GetJsonSchemaHandler, RootModel, model_validator
+from pydantic_core import CoreSchema
 
 from simswarm.docker.client import CommandLine, UsageError, parse
 from simswarm.files.problems import did_you_mean
@@ -25,6 +27,7 @@ from simswarm.scenario.grammar.durations import SignedSpan, Span, Spread
 from simswarm.scenario.grammar.forms import (
     CustomSyntax,
     FrozenModel,
+    JsonSchema,
     Many,
     ShorthandModel,
     describe,
@@ -32,28 +35,25 @@ from simswarm.scenario.grammar.forms import (
 )
 from simswarm.scenario.grammar.quantities import (
     AnyText,
+    Count,
+    Cpus,
     Drift,
     Flag,
+    Integer,
     Memory,
     Positive,
+    Replicas,
     Share,
     Text,
 )
 from simswarm.scenario.grammar.targets import Group, Groups, Target, Targets
 from simswarm.scenario.model.cluster import Link
-from simswarm.scenario.model.container_actions import ChangeImages as ChangeImages
-from simswarm.scenario.model.container_actions import Container as Container
-from simswarm.scenario.model.container_actions import ContainerFault as ContainerFault
-from simswarm.scenario.model.container_actions import Push as Push
-from simswarm.scenario.model.container_actions import RegistryFault as RegistryFault
-from simswarm.scenario.model.service_actions import Deploy as Deploy
-from simswarm.scenario.model.service_actions import Rollback as Rollback
-from simswarm.scenario.model.service_actions import Scale as Scale
-from simswarm.scenario.model.service_actions import Update as Update
+from simswarm.scenario.model.images import ImageChange
 from simswarm.scenario.model.stack import SecretOrConfigDataField, StackField
 from simswarm.swarm.base.errors import RemoteProtocolError, Unsupported
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import Value
+from simswarm.swarm.model.image_names import is_image_name
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.control import LocalRequest, Request
 from simswarm.worlds.sim.network.faults import LinkKind
@@ -63,6 +63,98 @@ EVERYWHERE: tuple[Target, ...] = (Group.ALL,)
 
 
 # ── operator ─────────────────────────────────────────────────────────────────────────────────
+
+
+def _ratio(value: object) -> float:
+    if isinstance(value, int | float) and not isinstance(value, bool) and 0 <= value <= 1:
+        return float(value)
+    raise invalid("E110", f"a failure ratio is a number from 0 to 1, not {describe(value)}")
+
+
+Ratio = Annotated[float, CustomSyntax(_ratio, None, {"type": "number", "minimum": 0, "maximum": 1})]
+
+
+class UpdateConfig(FrozenModel):
+    """The settings of an update or a rollback."""
+
+    parallelism: Count | None = None
+    """Tasks at a time; 0: all at once."""
+    delay: Span | None = None
+    failure_action: Literal["pause", "continue", "rollback"] | None = None
+    monitor: Span | None = None
+    max_failure_ratio: Ratio | None = None
+    order: Literal["stop-first", "start-first"] | None = None
+
+
+class RestartPolicy(FrozenModel):
+    """The rules for replacing ended tasks."""
+
+    condition: Literal["none", "on-failure", "any"] | None = None
+    delay: Span | None = None
+    max_attempts: Count | None = None
+    window: Span | None = None
+
+
+class Resources(FrozenModel):
+    """Limits or reservations of a task."""
+
+    cpus: Cpus | None = None
+    memory: Memory | None = None
+
+
+class Deploy(FrozenModel):
+    """Create or update the services of a stack, as `docker stack deploy` does.
+
+    With a name they are prefixed `NAME_`; without (`deploy: ./stack.yml`) they are not, as those
+    of the scenario's own `stack`. `prune` removes services that the stack no longer has.
+    """
+
+    other_shapes = ({"type": "string"}, {"type": "object"})  # the short forms, for the JSON Schema
+    stack: StackField
+    name: Text | None = None
+    prune: Flag = False
+
+
+class Update(ShorthandModel):
+    """Change a service, as `docker service update` does. What is not given stays as it is."""
+
+    short: ClassVar[str] = "service"  # `update: web` means `update: {service: web}`
+    service: Text
+    image: Text | None = None
+    replicas: Replicas | None = None
+    command: Many[AnyText] | None = None
+    env: Mapping[str, AnyText] = Field(default_factory=dict)
+    """Variables to set; others stay."""
+    labels: Mapping[str, AnyText] = Field(default_factory=dict)
+    """Service labels to set; others stay. They restart no task."""
+    constraints: tuple[Text, ...] = ()
+    """Placement constraints to add."""
+    limits: Resources | None = None
+    reservations: Resources | None = None
+    update_config: UpdateConfig | None = None
+    rollback_config: UpdateConfig | None = None
+    restart_policy: RestartPolicy | None = None
+    stop_grace_period: Span | None = None
+    force: Flag = False
+    """Replace all tasks even if nothing changed."""
+
+
+class Scale(RootModel[Mapping[str, Replicas]]):
+    """Change the number of replicas: `scale: {web: 12}`."""
+
+    model_config = ConfigDict(frozen=True, defer_build=True)
+
+    @property
+    def services(self) -> Mapping[str, int]:
+        """Replicas by service, in the order of the file."""
+        return self.root
+
+
+class Rollback(ShorthandModel):
+    """Back to the previous spec of these services, as `docker service rollback` does."""
+
+    short: ClassVar[str] = "service"
+    service: Many[Text]
 
 
 class Remove(ShorthandModel):
@@ -443,6 +535,124 @@ class ClockFault(OnNodes):
             hint = "such as clock: {target: m1, jump: 1h}"
             raise invalid("E102", "a clock fault needs skew, drift, jump or late", hint)
         return self
+
+
+class ChangeImages(RootModel[Mapping[str, ImageChange]]):
+    """Change how images behave from now on: `image: {shop/web:2: {healthy: never}}`."""
+
+    model_config = ConfigDict(frozen=True, defer_build=True)
+
+    @model_validator(mode="before")
+    @classmethod
+    def _expand(cls, data: object) -> object:
+        if isinstance(data, Mapping) and isinstance(data.get("name"), str):
+            return {data["name"]: {key: data[key] for key in data if key != "name"}}
+        return data
+
+    @classmethod
+    def __get_pydantic_json_schema__(
+        cls, schema: CoreSchema, handler: GetJsonSchemaHandler
+    ) -> JsonSchema:
+        whole = handler.resolve_ref_schema(handler(schema))
+        flat = {"properties": {"name": {"type": "string"}}, "required": ["name"]}
+        return {"anyOf": [whole, {"type": "object", **flat}]}
+
+    @property
+    def images(self) -> Mapping[str, ImageChange]:
+        """The changes by image."""
+        return self.root
+
+
+class Push(RootModel[Mapping[str, ImageChange]]):
+    """Move tags to new images: `push: {shop/web:latest: {healthy: never}}`.
+
+    Keys that aren't given are as under `images`, except for its faults.
+    """
+
+    model_config = ConfigDict(frozen=True, defer_build=True)
+
+    @model_validator(mode="after")
+    def _names_tags(self) -> Self:
+        if not self.root:
+            raise invalid("E102", "a push needs an image", "write push: {shop/web:1: {}}")
+        for name, change in self.root.items():
+            if "@" in name or not is_image_name(name):
+                hint = "write a name and a tag, without a digest: shop/web:1"
+                raise invalid("E103", f"'{name}' is no tag of an image", hint, key=name)
+            if change.pull == "missing":
+                hint = f"to take it out of the registry, write image: {{{name}: {{pull: missing}}}}"
+                raise invalid("E104", "a pushed image can't be missing", hint, key=name)
+        return self
+
+    @property
+    def images(self) -> Mapping[str, ImageChange]:
+        """The behaviour of the new images, by tag."""
+        return self.root
+
+
+class RegistryFault(FrozenModel):
+    """Take the registry down, or bring it back."""
+
+    down: Flag
+    """While it is down, pulls fail and docker's client can't pin digests."""
+
+
+class Container(Value, frozen=True):
+    """A reference to a service's container: by `slot`, or by a node name or task id in `node`."""
+
+    service: str
+    slot: int | None
+    node: str | None
+
+
+_CONTAINER = re.compile(r"([A-Za-z0-9][A-Za-z0-9_-]*)\.([A-Za-z0-9][A-Za-z0-9_-]*)")
+
+
+def _container(value: object) -> Container:
+    found = _CONTAINER.fullmatch(str(getattr(value, "text", value)))
+    if found is None:
+        hint = "SERVICE.SLOT, such as web.3; SERVICE.NODE for a global service"
+        raise invalid("E130", f"{describe(value)} names no container", hint)
+    is_slot = found[2].isdecimal()
+    return Container(
+        found[1], int(found[2][:9]) if is_slot else None, None if is_slot else found[2]
+    )
+
+
+def _write_container(value: Container) -> str:
+    return f"{value.service}.{value.slot if value.node is None else value.node}"
+
+
+class ContainerFault(ShorthandModel):
+    """Make one container exit, or turn unhealthy."""
+
+    short: ClassVar[str] = "target"
+    target: Annotated[
+        Container,
+        CustomSyntax(_container, _write_container, {"type": "string", "examples": ["web.3"]}),
+    ]
+    exit: Annotated[Integer, Field(ge=0, le=255)] | None = None
+    """Its exit code; 1 if `unhealthy` isn't given either."""
+    unhealthy: Flag | None = None
+    """It is unhealthy from now on, even if it has no health check, so Swarm stops it."""
+
+    @model_validator(mode="after")
+    def _does_one_thing(self) -> Self:
+        if self.unhealthy and self.exit is not None:
+            hint = "leave out exit: Swarm stops an unhealthy container"
+            raise invalid("E125", "a container either exits or turns unhealthy", hint)
+        if self.unhealthy is False and self.exit is None:
+            hint = "write unhealthy: true, or exit: 1"
+            raise invalid("E125", "an unhealthy container can't be made healthy again", hint)
+        return self
+
+    @property
+    def exit_code(self) -> int:
+        """The code with which it exits, unless it turns unhealthy."""
+        return 1 if self.exit is None else self.exit
+
+
+# ── Raft and notes ───────────────────────────────────────────────────────────────────────────
 
 
 MembershipChange = Literal["add", "learn", "promote", "demote", "remove", "replace", "leave"]
