@@ -139,12 +139,12 @@ def check(
 
 
 def _print_check(file: str, backend: dict[str, Any], problems: list[Problem], refused: int) -> None:
-    from simswarm.live.support import CAN_DO
+    from simswarm.live.support import LIVE_ACTIONS
 
     put(f"backend   {backend['text']}")
     for lack in backend["lacks"]:
         put_text(f"{'lacks' if lack['fatal'] else 'note':<9} {lack['text']}")
-    put_text(f"can do    {CAN_DO}")
+    put_text(f"can do    {' '.join(LIVE_ACTIONS)} · traffic (HTTP)")
     for problem in problems:
         put(*problem.text().splitlines())
     if refused:

@@ -75,10 +75,6 @@ def findings_without_hosts(scenario: Scenario) -> Iterator[Finding]:
         yield "W401", ("images",), "'images' has no effect without real containers", _NEEDS_HOSTS
     if scenario.applications:
         yield "E402", ("applications",), "'applications' needs real containers", _NEEDS_HOSTS
-    for index, event in enumerate(scenario.events):
-        if isinstance(event.action, actions.ChangeImages | actions.ContainerFault):
-            path = ("events", index, event.verb)
-            yield "E401", path, f"'{event.verb}' needs real containers", _NEEDS_HOSTS
 
 
 def _real_images(service: KnownService, real: set[str]) -> list[str]:

@@ -1,4 +1,4 @@
-"""Finds the faults and settings of networks and machines that a live swarm can't act.
+"""Finds the actions, and the settings of networks and machines, that a live swarm can't act.
 
 A host's kernel acts nearly all of them. Without hosts, each node's transport acts some faults of
 links, and a crash is SIGKILL.
@@ -21,31 +21,27 @@ Finding = tuple[str, Path, str, str]
 """Code, place, message and hint."""
 
 NEEDS_HOSTS = "leave out --engine none"
-ONE_CLOCK = "all nodes of a machine have its clock"
-REAL_STEPS = "the duration of a real node's steps can't be set"
-UNSUPPORTED_FAULTS = {
-    "disk": "a real disk can't be made wrong",
-    "clock": ONE_CLOCK,
-    "slow": REAL_STEPS,
-}
-"""Action → reason."""
 LARGEST_PACKET = MTU - VXLAN_BYTES
 """In bytes, on the networks of containers."""
 
 
 def check_faults(scenario: Scenario, options: LiveOptions) -> Iterator[Finding]:
-    """Yield the faults and settings that can't be acted (errors), or only in part (warnings)."""
+    """Yield the actions and settings that can't be acted (errors), or only in part (warnings)."""
     yield from _settings(scenario.cluster, options)
     for index, event in enumerate(scenario.events):
         yield from _event(event, ("events", index, event.verb), options)
 
 
 def _event(event: Event, path: Path, options: LiveOptions) -> Iterator[Finding]:
+    match event.action.properties.runs:
+        case actions.SimulationOnly(reason):
+            yield "E401", path, f"'{event.verb}' can't be done live", reason
+        case actions.NeedsHosts(requirement) if not options.has_hosts:
+            yield "E401", path, f"'{event.verb}' needs {requirement}", NEEDS_HOSTS
+        case "raft_only":
+            hint = "it works only in a hunt of managers alone"
+            yield "E401", path, f"'{event.verb}' can't be done live", hint
     match event.action:
-        case _ if event.verb in UNSUPPORTED_FAULTS:
-            yield "E401", path, f"'{event.verb}' can't be done live", UNSUPPORTED_FAULTS[event.verb]
-        case actions.Patch() if not options.has_hosts:
-            yield "E401", path, "'patch' needs hosts that can be switched off", NEEDS_HOSTS
         case actions.Crash() as crash:
             yield from _crash(crash, path, options)
         case actions.Partition(only=tuple()) if not options.has_hosts:
@@ -98,6 +94,6 @@ def _settings(cluster: Cluster, options: LiveOptions) -> Iterator[Finding]:
         yield "W401", network, "the links of 'flaky' are acted live, but not its slow disks", ""
     for name, settings in cluster.nodes.items():
         if settings.service_time:
-            yield "E402", ("cluster", "nodes", name, "service_time"), REAL_STEPS, ""
+            yield "E402", ("cluster", "nodes", name, "service_time"), actions.REAL_STEPS, ""
         if settings.clock != Clock():
-            yield "E402", ("cluster", "nodes", name, "clock"), ONE_CLOCK, ""
+            yield "E402", ("cluster", "nodes", name, "clock"), actions.ONE_CLOCK, ""

@@ -37,24 +37,16 @@ from simswarm.runner.simulation import asks_about_gossip
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import names_of
 from simswarm.scenario.model import Scenario, actions
+from simswarm.scenario.model.event import select_verbs
 from simswarm.swarm.agent.container import container_mounts
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.live.container_settings import ALLOW_FLAG, left_out, privileges
 
 MAX_RATE = 100
 """Requests per second; each one is an order to a host."""
-CAN_DO = (
-    "deploy update scale rollback remove drain pause_node activate label docker · "
-    "promote demote join leave · "
-    "crash restart pause resume patch · partition link heal · "
-    "image container · note · traffic (HTTP)"
+LIVE_ACTIONS = select_verbs(
+    lambda action: action.runs == "anywhere" or isinstance(action.runs, actions.NeedsHosts)
 )
-UNSUPPORTED_ACTIONS = {
-    "call": "a recorded request names the ids of its simulated swarm",
-    "push": "a live swarm has no registry: update the service to another tag",
-    "registry": "a live swarm has no registry: its hosts get all images before it forms",
-}
-"""Action → reason."""
 UNSUPPORTED_SETTINGS = {
     "digests": "a live swarm has no registry, so it can't pin digests",
     "long_timers": "the timers of a live swarm can't be shortened",
@@ -108,15 +100,8 @@ def _actions(scenario: Scenario, options: LiveOptions) -> Iterator[Finding]:
     for index, event in enumerate(scenario.events):
         path: Path = ("events", index, event.verb)
         match event.action:
-            case _ if event.verb in UNSUPPORTED_ACTIONS:
-                yield (
-                    "E401",
-                    path,
-                    f"'{event.verb}' can't be done live",
-                    UNSUPPORTED_ACTIONS[event.verb],
-                )
             case actions.Docker(command=line, parsed=(_, ImageCommand())):
-                yield "E401", path, f"'{line}' can't be done live", UNSUPPORTED_ACTIONS["registry"]
+                yield "E401", path, f"'{line}' can't be done live", actions.NO_REGISTRY
             case actions.Docker(command=line) if _prints_secrets(event.action):
                 message = (
                     f"the output of '{line}' will be in the run's bundle, and in a live run it can "

@@ -27,6 +27,7 @@ from simswarm.report.left_data import LeftDataFinder
 from simswarm.report.outage_story import OutageStory
 from simswarm.report.patch_story import PatchTelling
 from simswarm.report.service_story import SecretTelling, ServiceTelling, converged_words
+from simswarm.scenario.model.event import select_verbs
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import COMMITTED_KINDS, TraceRecord
 from simswarm.swarm.base.words import plural
@@ -39,13 +40,9 @@ RECENT = 10_000
 """Number of entries that are remembered, to count those that are lost with a majority."""
 STAYS_RELEVANT: Duration = SECOND
 """Sentences within this time after an event name it as their cause."""
-COMMANDS = ("drain", "activate", "pause_node", "scale", "update", "rollback", "remove", "deploy")
+COMMANDS = select_verbs(lambda action: action.story == "response")
 """Actions whose effects show only after an answer of the swarm."""
-TOLD_BY_THEMSELVES = (
-    *("crash", "restart", "pause", "resume", "slow"),
-    *("partition", "link", "heal", "disk", "clock"),
-    *COMMANDS,
-)
+TOLD_BY_THEMSELVES = select_verbs(lambda action: action.story != "event")
 """Actions whose effects are told when they show, with the event as their remark."""
 _LEADERLESS = "nothing can be scheduled, running tasks go on"
 WHOLE = 1_000_000

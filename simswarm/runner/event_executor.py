@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, assert_never
 
 from simswarm.docker.client import Done, operations
 from simswarm.docker.client.pinning import unpinned_images
@@ -108,13 +108,51 @@ class EventExecutor:
             raise InvalidSpec(f"'{key}' works only in a hunt of managers alone")
         self._number, self._firing = number, Firing()
         self._firings[number] = self._firings.get(number, 0) + 1
-        execute = HANDLERS.get(type(event.action), EventExecutor._run_command)
-        done = execute(self, event, event.action)
+        done = self._dispatch(event, event.action)
         if self._firing.missed and not event.may_fail:
             self.failures.setdefault(number, self._firing.missed)
         self.log.add(number, event, self._firing)
         self._world.observe_routes()
         return done
+
+    def _dispatch(self, event: Event, action: actions.Action) -> Undo:
+        if isinstance(action, OperatorAction):
+            return self._run_command(event, action)
+        match action:
+            case actions.Patch():
+                return self._patch(event, action)
+            case actions.Join():
+                return self._join(event, action)
+            case actions.Leave():
+                return self._leave(event, action)
+            case actions.Docker():
+                return self._docker(event, action)
+            case actions.Call():
+                return self._call(event, action)
+            case actions.Crash() | actions.Restart() | actions.Pause() | actions.Resume():
+                return self._process_fault(event, action)
+            case actions.Slow() | actions.DiskFault() | actions.ClockFault():
+                return self._machine_fault(event, action)
+            case actions.Partition():
+                return self._partition(event, action)
+            case actions.LinkFault():
+                return self._link(event, action)
+            case actions.Heal():
+                return self._heal(event, action)
+            case actions.ChangeImages():
+                return self._change_images(event, action)
+            case actions.Push():
+                return self._push(event, action)
+            case actions.RegistryFault():
+                return self._registry_fault(event, action)
+            case actions.ContainerFault():
+                return self._container_fault(event, action)
+            case actions.Note():
+                return self._note(event, action)
+            case actions.Reset() | actions.Replay() | actions.RaftRequest():
+                raise AssertionError("perform() refuses actions that need Raft alone")
+            case _:
+                assert_never(action)
 
     def undo(self, event: Event, done: Undo) -> None:
         """Undo an event's action."""
@@ -226,6 +264,8 @@ class EventExecutor:
         if idle:
             return Undo()
         self._send(event, request)
+        if not isinstance(action, actions.Drain | actions.PauseNode):
+            return Undo(nodes)
         end = set_availability(nodes, Availability.ACTIVE)
         end.retry, end.fatal = SECOND, ("not found",)
         end.event = event.id
@@ -650,31 +690,6 @@ class EventExecutor:
         remark = f"no container {wanted.service}.{place} runs now: nothing {verb}"
         self._record(event, (), text, [remark], idle=True)
         return Undo()
-
-
-HANDLERS: dict[type, Callable[[EventExecutor, Event, Any], Undo]] = {
-    actions.Call: EventExecutor._call,
-    actions.ChangeImages: EventExecutor._change_images,
-    actions.ClockFault: EventExecutor._machine_fault,
-    actions.ContainerFault: EventExecutor._container_fault,
-    actions.Crash: EventExecutor._process_fault,
-    actions.DiskFault: EventExecutor._machine_fault,
-    actions.Docker: EventExecutor._docker,
-    actions.Heal: EventExecutor._heal,
-    actions.Join: EventExecutor._join,
-    actions.Leave: EventExecutor._leave,
-    actions.LinkFault: EventExecutor._link,
-    actions.Note: EventExecutor._note,
-    actions.Partition: EventExecutor._partition,
-    actions.Patch: EventExecutor._patch,
-    actions.Pause: EventExecutor._process_fault,
-    actions.Push: EventExecutor._push,
-    actions.RegistryFault: EventExecutor._registry_fault,
-    actions.Restart: EventExecutor._process_fault,
-    actions.Resume: EventExecutor._process_fault,
-    actions.Slow: EventExecutor._machine_fault,
-}
-"""By type of action; all other actions are docker commands."""
 
 
 def _format_groups(sides: Sequence[Sequence[str]]) -> str:

@@ -15,7 +15,7 @@ Not here: targets and records of events (`event_executor.py`), what a disk does 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, TypeAlias
+from typing import Any, TypeAlias, assert_never
 
 from simswarm.runner.bootstrap import PPB_PER_PPM
 from simswarm.scenario.grammar.quantities import WHOLE
@@ -110,6 +110,8 @@ class MachineFaults:
                         world.fault_clock(name, skew=skew, drift=drift, jump=jump)
                     if late is not None:
                         world.set_timer_lateness(name, self._newest(name, "late", None))
+                case _:
+                    assert_never(fault)
 
 
 def _has_duration(fault: actions.DiskFault) -> bool:

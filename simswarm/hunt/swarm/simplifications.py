@@ -37,13 +37,13 @@ from simswarm.scenario.grammar.moments import AfterEvent, At, AtEnd, Between
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.loading.write import as_file, written
 from simswarm.scenario.model import Event, Expectation, Scenario
-from simswarm.scenario.model.event import Every
+from simswarm.scenario.model.event import Every, select_verbs
 from simswarm.scenario.model.expect import expectation_names
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Instant, format_duration
 
 DRAWN = re.compile(r"(fault|nemesis)-[0-9]+[a-z]?")
-FAULTS = ("crash", "pause", "partition", "link", "disk", "clock", "slow", "container")
+FAULTS = select_verbs(lambda action: action.is_fault)
 
 
 def is_drawn(event: Event) -> bool:

@@ -23,7 +23,7 @@ Not here: which faults are drawn (`expand.py`).
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import NamedTuple
+from typing import NamedTuple, assert_never
 
 from simswarm.scenario.grammar.durations import LONGEST
 from simswarm.scenario.grammar.moments import AfterEvent, At
@@ -189,8 +189,39 @@ class _OutageFinder:
                 return self._cut_off(groups)
             case actions.LinkFault():
                 return self._badly_linked(action)
-            case _:
+            case (
+                actions.Deploy()
+                | actions.Update()
+                | actions.Scale()
+                | actions.Rollback()
+                | actions.Remove()
+                | actions.Drain()
+                | actions.PauseNode()
+                | actions.Activate()
+                | actions.Label()
+                | actions.Promote()
+                | actions.Demote()
+                | actions.Join()
+                | actions.Leave()
+                | actions.Docker()
+                | actions.Call()
+                | actions.Restart()
+                | actions.Resume()
+                | actions.Slow()
+                | actions.Reset()
+                | actions.Replay()
+                | actions.RaftRequest()
+                | actions.Heal()
+                | actions.ClockFault()
+                | actions.ChangeImages()
+                | actions.Push()
+                | actions.RegistryFault()
+                | actions.ContainerFault()
+                | actions.Note()
+            ):
                 return Managers(())
+            case _:
+                assert_never(action)
 
     def _cut_off(self, groups: Sequence[Sequence[Target]]) -> Managers:
         """Return all managers but those of the largest group."""

@@ -19,6 +19,7 @@ from simswarm.check.swarm.deadlines import NEVER
 from simswarm.runner.sim_settings import network_profile
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import Cluster
+from simswarm.scenario.model.event import select_verbs
 from simswarm.swarm.base.effects import Deliver, Effect, Input
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
@@ -37,6 +38,7 @@ SWARM = ""
 _HEARTBEAT, _OPEN, _FORWARDED, _REPLY = _TAGS = codec.tags(
     Heartbeat, OpenSession, ToLeader, HeartbeatReply
 )
+_LEAVING_ACTIONS = select_verbs(lambda action: "departures" in action.involves)
 _LEAVING_COMMANDS = ("swarm leave", "--force-new-cluster")
 _DISK_FAULTS = ("slow", "full", "error", "failing")
 
@@ -232,6 +234,6 @@ def leaving_nodes(record: TraceRecord, everyone: Sequence[str]) -> Sequence[str]
     """Return the nodes that an `event` record may tell to give up their swarm and containers."""
     action, text = record.get("action"), record.get("text") or ""
     is_command = action == "docker" and any(words in text for words in _LEAVING_COMMANDS)
-    if action in ("leave", "call") or is_command:
+    if action in _LEAVING_ACTIONS or is_command:
         return record.get("targets") or everyone
     return ()

@@ -37,6 +37,7 @@ from simswarm.scenario.loading.references import names_of
 from simswarm.scenario.loading.stack_files import ReadStack
 from simswarm.scenario.loading.write import flow
 from simswarm.scenario.model import Event, Scenario, actions
+from simswarm.scenario.model.event import select_verbs
 from simswarm.scenario.model.images import plain_name
 from simswarm.scenario.model.stack import Stack
 from simswarm.swarm.base.errors import SimswarmError
@@ -56,7 +57,7 @@ from simswarm.swarm.model.specs import (
 from simswarm.swarm.model.versions import rules_of
 
 NO_EFFECT = "networks and ports have no effect without `traffic`: nothing travels on them"
-ON_SWITCHES = ("crash", "restart", "partition", "link", "heal")
+ON_SWITCHES = select_verbs(lambda action: "switches" in action.involves)
 
 
 def lint(reading: Reading) -> Iterator[Problem]:

@@ -46,6 +46,7 @@ from simswarm.scenario.loading.variables import read_variables, used_variables, 
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.cluster import client_choice
 from simswarm.scenario.model.environment import is_secret
+from simswarm.scenario.model.event import select_verbs
 from simswarm.scenario.model.origin import Origin
 from simswarm.scenario.secrets_configs import Files
 from simswarm.scenario.text.confinement import Confinement
@@ -69,7 +70,7 @@ _KNOWN_EXTENSIONS = (
     "x-engine",
 )
 """All other `x-` keys are the author's notes, and are ignored."""
-_VERBS_THAT_ADD_NAMES = ("deploy", "docker", "join")
+_VERBS_THAT_ADD_NAMES = select_verbs(lambda action: "names" in action.involves)
 _PLACEHOLDERS: dict[str, dict[str, Any]] = {
     "events": {"at": "0s", "note": "an event with an error"},
     "expect": {"at_end": "true"},

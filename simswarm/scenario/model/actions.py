@@ -1,9 +1,7 @@
 """Defines the actions that a scenario's events can perform, one class for each.
 
-Operator: Deploy Update Scale Rollback Remove Drain PauseNode Activate Label Promote Demote Join
-Leave Docker Call Patch. Processes: Crash Restart Pause Resume Slow.
-Network: Partition LinkFault Heal. Nodes: DiskFault ClockFault. Containers: ChangeImages Push
-RegistryFault ContainerFault. And Note. Only in Raft without Swarm: Reset Replay RaftRequest.
+Each class declares its `Properties`, which other modules read instead of listing actions.
+CONTRIBUTING.md has the steps for adding an action.
 
 An action is written as a mapping, or as one value if that is enough (`crash: leader`).
 Targets are resolved when the event fires.
@@ -16,6 +14,7 @@ import base64
 import re
 import zlib
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Annotated, Any, ClassVar, Literal, Self, TypeAlias
 
 from pydantic import ConfigDict, Field, GetJsonSchemaHandler, RootModel, model_validator
@@ -60,6 +59,51 @@ from simswarm.worlds.sim.network.faults import LinkKind
 from simswarm.worlds.sim.network.kinds import KINDS
 
 EVERYWHERE: tuple[Target, ...] = (Group.ALL,)
+
+# Live runs also refuse some settings and docker commands for these reasons.
+NO_REGISTRY = "a live swarm has no registry: its hosts get all images before it forms"
+ONE_CLOCK = "all nodes of a machine have its clock"
+REAL_STEPS = "the duration of a real node's steps can't be set"
+
+
+@dataclass(frozen=True)
+class SimulationOnly:
+    """Marks an action that live runs refuse. The error shows `reason` as its hint."""
+
+    reason: str
+
+
+@dataclass(frozen=True)
+class NeedsHosts:
+    """Marks an action that live runs refuse with `--engine none`, which lacks `requirement`."""
+
+    requirement: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Properties:
+    """What the rest of simswarm must know about a kind of action.
+
+    There are no defaults, so that the author of a new action has to decide each property.
+
+    Attributes:
+        is_fault: The action breaks a node, a link or a container. The shrinker simplifies such
+            events, and removes them to check that they cause a failure.
+        can_undo: The event accepts `for`, and is undone after that time.
+        involves: `switches` if a target may be a network switch; `names` if the action declares
+            nodes or services that other parts of the file may name; `images` if the behaviour or
+            availability of images may change; `departures` if the targets may leave the swarm.
+        story: What the story reports: the text of the `event`, only the records of its immediate
+            `effects`, or only the changes that the swarm makes in `response` to its command.
+        runs: Where the action works. `anywhere` means in simulated and in live swarms;
+            `raft_only` means in the lab and in hunts of managers alone.
+    """
+
+    is_fault: bool
+    can_undo: bool
+    involves: tuple[Literal["switches", "names", "images", "departures"], ...]
+    story: Literal["event", "effects", "response"]
+    runs: Literal["anywhere", "raft_only"] | NeedsHosts | SimulationOnly
 
 
 # ── operator ─────────────────────────────────────────────────────────────────────────────────
@@ -109,6 +153,10 @@ class Deploy(FrozenModel):
     of the scenario's own `stack`. `prune` removes services that the stack no longer has.
     """
 
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False, can_undo=False, involves=("names",), story="response", runs="anywhere"
+    )
+
     other_shapes = ({"type": "string"}, {"type": "object"})  # the short forms, for the JSON Schema
     stack: StackField
     name: Text | None = None
@@ -117,6 +165,10 @@ class Deploy(FrozenModel):
 
 class Update(ShorthandModel):
     """Change a service, as `docker service update` does. What is not given stays as it is."""
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False, can_undo=False, involves=(), story="response", runs="anywhere"
+    )
 
     short: ClassVar[str] = "service"  # `update: web` means `update: {service: web}`
     service: Text
@@ -142,6 +194,10 @@ class Update(ShorthandModel):
 class Scale(RootModel[Mapping[str, Replicas]]):
     """Change the number of replicas: `scale: {web: 12}`."""
 
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False, can_undo=False, involves=(), story="response", runs="anywhere"
+    )
+
     model_config = ConfigDict(frozen=True, defer_build=True)
 
     @property
@@ -153,12 +209,20 @@ class Scale(RootModel[Mapping[str, Replicas]]):
 class Rollback(ShorthandModel):
     """Back to the previous spec of these services, as `docker service rollback` does."""
 
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False, can_undo=False, involves=(), story="response", runs="anywhere"
+    )
+
     short: ClassVar[str] = "service"
     service: Many[Text]
 
 
 class Remove(ShorthandModel):
     """Remove services, or nodes that have left. A bare name is a node's if there is such a node."""
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False, can_undo=False, involves=(), story="response", runs="anywhere"
+    )
 
     short: ClassVar[str] = "service"
     service: Many[Text] | None = None
@@ -176,17 +240,37 @@ class OnNodes(ShorthandModel):
 class Drain(OnNodes):
     """Set the availability of nodes to drain."""
 
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False, can_undo=True, involves=(), story="response", runs="anywhere"
+    )
+
 
 class PauseNode(OnNodes):
     """Set the availability of nodes to pause: they keep their tasks and get no new ones."""
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False, can_undo=True, involves=(), story="response", runs="anywhere"
+    )
 
 
 class Activate(OnNodes):
     """Set the availability of nodes to active."""
 
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False, can_undo=False, involves=(), story="response", runs="anywhere"
+    )
+
 
 class Patch(OnNodes):
     """Drain, reboot and activate nodes one after the other, and wait for convergence after each."""
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False,
+        can_undo=False,
+        involves=(),
+        story="event",
+        runs=NeedsHosts("hosts that can be switched off"),
+    )
 
     down: Span = 60 * SECOND
     """The time for which each machine is off."""
@@ -197,6 +281,10 @@ class Label(FrozenModel):
 
     `{target: w1, add: {disk: ssd}, remove: [old]}`, or `{w1: {disk: ssd, old: null}}`.
     """
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False, can_undo=False, involves=(), story="event", runs="anywhere"
+    )
 
     other_shapes = (
         {"type": "object", "maxProperties": 1, "additionalProperties": {"type": "object"}},
@@ -232,13 +320,25 @@ def _removals(keys: list[Any]) -> dict[str, Any]:
 class Promote(OnNodes):
     """Make workers managers."""
 
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False, can_undo=False, involves=(), story="event", runs="anywhere"
+    )
+
 
 class Demote(OnNodes):
     """Make managers workers."""
 
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False, can_undo=False, involves=(), story="event", runs="anywhere"
+    )
+
 
 class Join(ShorthandModel):
     """A node joins the swarm; it keeps the name of one that left and was removed before."""
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False, can_undo=False, involves=("names",), story="event", runs="anywhere"
+    )
 
     short: ClassVar[str] = "node"
     node: Text
@@ -248,9 +348,17 @@ class Join(ShorthandModel):
 class Leave(OnNodes):
     """Nodes leave the swarm."""
 
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False, can_undo=False, involves=("departures",), story="event", runs="anywhere"
+    )
+
 
 class Docker(ShorthandModel):
     """Run a docker command line, without delaying the timeline."""
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False, can_undo=False, involves=("names",), story="event", runs="anywhere"
+    )
 
     short: ClassVar[str] = "command"
     command: Text
@@ -297,6 +405,14 @@ def _write_request(request: Value) -> str:
 class Call(FrozenModel):
     """Send one request of the control API to a node, as recorded by `simswarm serve`."""
 
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False,
+        can_undo=False,
+        involves=("images", "departures"),
+        story="event",
+        runs=SimulationOnly("a recorded request names the ids of its simulated swarm"),
+    )
+
     node: Text
     text: AnyText = ""
     """The HTTP request that caused it."""
@@ -336,6 +452,10 @@ write ends: any (`synced`), the first after a vote (`voted`) or after a snapshot
 
 class Crash(OnNodes):
     """Nodes lose power, or their process dies, with all their containers."""
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=True, can_undo=True, involves=("switches",), story="effects", runs="anywhere"
+    )
 
     lose: Literal["nothing", "unsynced", "disk"] = "unsynced"
     """The data that the disk forgets: none, the part that was not yet durable, or all."""
@@ -388,17 +508,33 @@ class Crash(OnNodes):
 class Restart(OnNodes):
     """Boot nodes that are down from their disks; one that is up is left alone."""
 
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False, can_undo=False, involves=("switches",), story="effects", runs="anywhere"
+    )
+
 
 class Pause(OnNodes):
     """Suspend the processes of nodes; messages to them wait."""
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=True, can_undo=True, involves=(), story="effects", runs="anywhere"
+    )
 
 
 class Resume(OnNodes):
     """Let paused processes go on."""
 
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False, can_undo=False, involves=(), story="effects", runs="anywhere"
+    )
+
 
 class Slow(FrozenModel):
     """Make nodes slow: each of their steps takes this time, and later inputs wait."""
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=True, can_undo=True, involves=(), story="effects", runs=SimulationOnly(REAL_STEPS)
+    )
 
     target: Targets
     service_time: Span
@@ -410,6 +546,10 @@ class Slow(FrozenModel):
 class Partition(ShorthandModel):
     """Cut the network into groups. One group is cut off from all other nodes; nodes in none of
     several groups form one more."""
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=True, can_undo=True, involves=("switches",), story="effects", runs="anywhere"
+    )
 
     short: ClassVar[str] = "groups"
     groups: Groups
@@ -426,6 +566,10 @@ class Partition(ShorthandModel):
 
 class LinkFault(Link):
     """Make links worse, both ways unless `oneway`."""
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=True, can_undo=True, involves=("switches",), story="effects", runs="anywhere"
+    )
 
     source: Annotated[Targets, Field(alias="from")] = EVERYWHERE
     target: Annotated[Targets, Field(alias="to")] = EVERYWHERE
@@ -464,12 +608,20 @@ _LINK_KEYS = (*("latency", "jitter", "loss", "duplicate", "reorder", "bandwidth"
 class Reset(OnNodes):
     """Break the connections of nodes; messages under way are lost."""
 
+    properties: ClassVar[Properties] = Properties(
+        is_fault=True, can_undo=False, involves=(), story="event", runs="raft_only"
+    )
+
     half_open: Flag = False
     """The other ends notice it only when they next send something."""
 
 
 class Replay(FrozenModel):
     """Deliver messages of Raft a second time, `delay` later."""
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=True, can_undo=True, involves=(), story="event", runs="raft_only"
+    )
 
     delay: Span
     message: Text = "any"
@@ -479,6 +631,10 @@ class Replay(FrozenModel):
 
 class Heal(ShorthandModel):
     """Undo network faults: all, those on nodes, a partition's, or those of an event."""
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False, can_undo=False, involves=("switches",), story="effects", runs="anywhere"
+    )
 
     short: ClassVar[str] = "target"
     other_shapes = ({"type": "array", "items": {"type": "array"}},)
@@ -504,6 +660,14 @@ class DiskFault(OnNodes):
     A node whose write fails stops; when `for` ends the fault, it boots again. Damage stays.
     """
 
+    properties: ClassVar[Properties] = Properties(
+        is_fault=True,
+        can_undo=True,
+        involves=(),
+        story="effects",
+        runs=SimulationOnly("a real disk can't be made wrong"),
+    )
+
     slow: Spread | None = None
     """Added to every write."""
     full: Flag = False
@@ -524,6 +688,10 @@ class ClockFault(OnNodes):
     """Make clocks wrong: `skew` and `jump` set the wall clock forward or back, `drift` makes the
     monotonic one run at another rate, `late` lets timers fire late."""
 
+    properties: ClassVar[Properties] = Properties(
+        is_fault=True, can_undo=True, involves=(), story="effects", runs=SimulationOnly(ONE_CLOCK)
+    )
+
     skew: SignedSpan | None = None
     drift: Drift | None = None
     jump: SignedSpan | None = None
@@ -539,6 +707,14 @@ class ClockFault(OnNodes):
 
 class ChangeImages(RootModel[Mapping[str, ImageChange]]):
     """Change how images behave from now on: `image: {shop/web:2: {healthy: never}}`."""
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False,
+        can_undo=True,
+        involves=("images",),
+        story="event",
+        runs=NeedsHosts("real containers"),
+    )
 
     model_config = ConfigDict(frozen=True, defer_build=True)
 
@@ -569,6 +745,14 @@ class Push(RootModel[Mapping[str, ImageChange]]):
     Keys that aren't given are as under `images`, except for its faults.
     """
 
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False,
+        can_undo=False,
+        involves=("images",),
+        story="event",
+        runs=SimulationOnly("a live swarm has no registry: update the service to another tag"),
+    )
+
     model_config = ConfigDict(frozen=True, defer_build=True)
 
     @model_validator(mode="after")
@@ -592,6 +776,14 @@ class Push(RootModel[Mapping[str, ImageChange]]):
 
 class RegistryFault(FrozenModel):
     """Take the registry down, or bring it back."""
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False,
+        can_undo=True,
+        involves=("images",),
+        story="event",
+        runs=SimulationOnly(NO_REGISTRY),
+    )
 
     down: Flag
     """While it is down, pulls fail and docker's client can't pin digests."""
@@ -625,6 +817,14 @@ def _write_container(value: Container) -> str:
 
 class ContainerFault(ShorthandModel):
     """Make one container exit, or turn unhealthy."""
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=True,
+        can_undo=False,
+        involves=(),
+        story="event",
+        runs=NeedsHosts("real containers"),
+    )
 
     short: ClassVar[str] = "target"
     target: Annotated[
@@ -664,6 +864,10 @@ class RaftRequest(FrozenModel):
     """Ask Raft directly for a change of the membership, a transfer of the leadership, an election,
     a new encryption key, or `count` writes at once."""
 
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False, can_undo=False, involves=(), story="event", runs="raft_only"
+    )
+
     do: Literal[MembershipChange, "transfer", "campaign", "rotate_key", "write"]
     target: Targets
     by: Text | None = None
@@ -679,6 +883,10 @@ class RaftRequest(FrozenModel):
 
 class Note(RootModel[Text]):
     """A remark in the story."""
+
+    properties: ClassVar[Properties] = Properties(
+        is_fault=False, can_undo=False, involves=(), story="event", runs="anywhere"
+    )
 
     model_config = ConfigDict(frozen=True, defer_build=True)
 
@@ -724,18 +932,3 @@ Action: TypeAlias = (
     | ContainerFault
     | Note
 )
-UNDOABLE = (
-    Drain,
-    PauseNode,
-    Crash,
-    Pause,
-    Slow,
-    Partition,
-    LinkFault,
-    Replay,
-    DiskFault,
-    ClockFault,
-    ChangeImages,
-    RegistryFault,
-)
-"""Actions that are undone when the event's duration (`for`) is over."""

@@ -4,8 +4,8 @@ In the file trigger and action are keys of the event; `Event.trigger` and `Event
 one that is there as a member of a closed union.
 """
 
-from collections.abc import Mapping
-from typing import Annotated, ClassVar, Self, TypeAlias
+from collections.abc import Callable, Mapping
+from typing import Annotated, ClassVar, Self, TypeAlias, get_args
 
 from pydantic import ConfigDict, Field, field_validator, model_validator
 
@@ -136,7 +136,7 @@ class Event(Located):
 
     @model_validator(mode="after")
     def _can_be_undone(self) -> Self:
-        if self.undo_after is not None and not isinstance(self.action, actions.UNDOABLE):
+        if self.undo_after is not None and not self.action.properties.can_undo:
             hint = "for undoes faults, drain, pause_node and image"
             raise invalid("E124", f"'{self.verb}' can't be undone after a time", hint, key="for")
         if self.undo_after is not None and self.registry is not None and not self.registry.down:
@@ -174,9 +174,10 @@ class Event(Located):
     @property
     def raft_only_key(self) -> str | None:
         """The event's first key that works only where Raft runs alone, not in a whole swarm."""
-        keys = ((self, ("reset", "replay", "raft")), (self.crash, ("on", "corrupt")))
+        if self.action.properties.runs == "raft_only":
+            return self.verb
         for part, names in (
-            *keys,
+            (self.crash, ("on", "corrupt")),
             (self.partition, ("bridge", "times", "neighbours", "direction")),
         ):
             for name in names:
@@ -188,3 +189,9 @@ class Event(Located):
 ACTIONS = tuple(
     name for name in Event.model_fields if name not in ("id", "undo_after", "may_fail", *TRIGGERS)
 )
+
+
+def select_verbs(predicate: Callable[[actions.Properties], bool]) -> tuple[str, ...]:
+    """Return the keys of the actions whose properties satisfy `predicate`."""
+    classes = {verb: get_args(Event.model_fields[verb].annotation)[0] for verb in ACTIONS}
+    return tuple(verb for verb in ACTIONS if predicate(classes[verb].properties))

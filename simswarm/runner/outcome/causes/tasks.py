@@ -19,6 +19,7 @@ from simswarm.runner.outcome.base import Observed
 from simswarm.runner.outcome.causes.containers import specified_config
 from simswarm.runner.outcome.causes.followed_tasks import FollowedTask, TaskCheck
 from simswarm.runner.outcome.quirks import Quirk
+from simswarm.scenario.model.event import select_verbs
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.trace import TraceRecord
@@ -48,7 +49,7 @@ _UNHEALTHY = "dockerexec: unhealthy container"
 _START_FAILED = "starting container failed: "
 _DELIVERIES = ("secret.delivered", "config.delivered")
 _NOTHING = Resources()
-_IMAGE_EVENTS = ("image", "push", "registry", "call")
+_IMAGE_EVENTS = select_verbs(lambda action: "images" in action.involves)
 _IMAGE_COMMANDS = re.compile(r"\b(rmi|image (rm|remove|prune)|system prune)\b")
 
 
