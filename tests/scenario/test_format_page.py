@@ -8,6 +8,7 @@ from typing import get_args
 import pytest
 from pydantic import BaseModel
 
+from simswarm.runner.expectations.checks import CHECKERS
 from simswarm.runner.faults.forms import FORMS
 from simswarm.scenario.grammar.targets import WORDS
 from simswarm.scenario.loading.load import check
@@ -15,7 +16,7 @@ from simswarm.scenario.model import Cluster, Nemesis, Scenario
 from simswarm.scenario.model.actions import ClockFault, Crash, DiskFault, LinkFault, Slow, Update
 from simswarm.scenario.model.cluster import Link, NodeSettings, RaftTuning
 from simswarm.scenario.model.event import ACTIONS, TRIGGERS
-from simswarm.scenario.model.expect import KINDS, Expectation
+from simswarm.scenario.model.expect import KINDS, Check, Expectation
 from simswarm.scenario.text.codes import EXPLANATIONS
 from tests.scenario.places import EXAMPLES, ROOT
 
@@ -40,6 +41,13 @@ def test_every_key_of_an_expectation_is_in_its_row(kind):
     model = next(iter(get_args(Expectation.model_fields[kind].annotation)), None)
     names = keys(model) if isinstance(model, type) and issubclass(model, BaseModel) else []
     assert [name for name in names if f"`{name}" not in row] == []
+
+
+def test_every_expectation_has_a_checker_and_is_in_the_union():
+    assert set(CHECKERS) == set(KINDS)
+    types = [get_args(Expectation.model_fields[kind].annotation)[0] for kind in KINDS]
+    models = {model for model in get_args(Check) if issubclass(model, BaseModel)}
+    assert {model for model in types if isinstance(model, type)} == models
 
 
 def test_every_code_is_on_the_page_with_its_meaning():

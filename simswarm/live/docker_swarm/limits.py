@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
+from typing import assert_never
 
 from simswarm.files.yamltext import Path
 from simswarm.live.fault_support import Finding
@@ -52,7 +53,20 @@ def unobserved_part(check: expect.Check) -> str:
             return "the entries of Raft's log"
         case expect.Always(condition) | expect.Never(condition) | expect.Eventually(condition):
             return _unobserved_variable(condition)
-    return ""
+        case (
+            expect.Converged()
+            | expect.LeaderElected()
+            | expect.Availability()
+            | expect.DataKept()
+            | expect.Running()
+            | expect.Spread()
+            | expect.UpdateReaches()
+            | expect.Raft()
+            | expect.Placement()
+        ):
+            return ""
+        case _:
+            assert_never(check)
 
 
 def _unobserved_variable(condition: Condition) -> str:

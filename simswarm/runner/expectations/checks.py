@@ -43,7 +43,7 @@ def build_checkers(
     """Return a checker for each expectation, in file order."""
     found = []
     for one, name in zip(expectations, model.expectation_names(expectations), strict=True):
-        kind = CHECKERS.get(one.kind, StaysInBounds)
+        kind = CHECKERS[one.kind]
         if kind is StaysInBounds and not is_held(one.check):
             kind = ReachesBounds
         found.append(kind(view, resolver, one, name))
@@ -410,6 +410,10 @@ CHECKERS: dict[str, type[ExpectationChecker]] = {
     "leader_elected": LeaderElected,
     "availability": Available,
     "data_kept": DataKept,
+    "running": StaysInBounds,
+    "spread": StaysInBounds,
+    "placement": StaysInBounds,
+    "exposure": StaysInBounds,
     "update": UpdateReaches,
     "raft": RaftStable,
     "always": Holds,
@@ -417,4 +421,4 @@ CHECKERS: dict[str, type[ExpectationChecker]] = {
     "eventually": ComesTrue,
     "at_end": Holds,
 }
-"""By kind; all others measure a number with bounds."""
+"""By kind. `ReachesBounds` replaces `StaysInBounds` if the bounds need only be reached once."""
