@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from typing import Any, Protocol
+from typing import Any, Protocol, get_args
 
 from msgspec import Struct
 
@@ -30,6 +30,8 @@ ReadAnswer = Callable[[bytes], Any]
 """Decodes the frame of a reply."""
 CLIENT = Identity("client")
 OnReply = Callable[[Result | None], None]
+_MESSAGE_TYPES: frozenset[type] = frozenset(get_args(codec.Message))
+"""A set, because `isinstance` would try every class of the union in turn."""
 
 
 class Machine(Protocol):
@@ -62,7 +64,7 @@ def _checked_frame(request: Value) -> bytes:
     """Encode a request. A node would answer one that it can't decode with an error, and a failed
     command is ordinary among faults: so a broken wire format has to end the run here."""
     frame = codec.encode(request)
-    if isinstance(request, codec.Message):  # the clients of hunts have their own format
+    if type(request) in _MESSAGE_TYPES:  # the clients of hunts have their own format
         try:
             codec.decode(frame)
         except RemoteProtocolError as error:
