@@ -7,6 +7,8 @@ stderr (`state`). `exits` turns errors into exit codes.
 
 from __future__ import annotations
 
+import atexit
+import gc
 import io
 import os
 import sys
@@ -26,6 +28,9 @@ def main() -> None:
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "1")
     # numpy would start a thread for each core, which spins for 0.07 s and is never needed
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
+    # At exit, Python would spend a seventh of a short run on collecting objects whose memory the
+    # operating system frees anyway. So close files explicitly: their finalizers may never run.
+    atexit.register(gc.freeze)
     from simswarm.cli.app import run
     from simswarm.cli.state import state
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import atexit
+import gc
 import importlib
 import json
 import os
@@ -78,6 +80,8 @@ def hunt(
     from simswarm.swarm.base.errors import InvalidSpec
 
     _fix_hash_seed()
+    # Undo the quick exit of `main`: the user's code may rely on Python to close its files.
+    atexit.unregister(gc.freeze)
     assumptions: dict[str, Any] = {"network": network, "crash": crash, "clocks": clocks}
     file, _, name = node.partition(":")
     note_inputs(Path(file))

@@ -17,6 +17,7 @@ Not here: how long the run goes on (`runner.py`).
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from simswarm.check.gossip import GossipMonitor
 from simswarm.check.invariant import Invariant, Violation
@@ -28,9 +29,6 @@ from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.expectations.checks import build_checkers
 from simswarm.runner.expectations.converged import StableSpan
 from simswarm.runner.expectations.monitor import ExpectationMonitor
-from simswarm.runner.outcome.base import Observed
-from simswarm.runner.outcome.checks import OutcomeChecks
-from simswarm.runner.outcome.disturbances import Disturbances
 from simswarm.runner.state.event_log import FailedEvent
 from simswarm.runner.state.readiness import stale_tables
 from simswarm.runner.state.targets import Resolver
@@ -48,6 +46,9 @@ from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.store import Change, Deleted
 from simswarm.worlds.sim.world import World
+
+if TYPE_CHECKING:
+    from simswarm.runner.outcome.checks import OutcomeChecks
 
 CONDITION_PERIOD: Duration = SECOND
 """The period in which conditions on `time` or `flows` are evaluated, even if nothing changed."""
@@ -102,22 +103,7 @@ class Simulation:
         self.convergence = StableSpan(view, None)
         names = flow_names(scenario.traffic)
         self.traffic = TrafficRunner(world, view, self.inferred, names, entropy)
-        self.outcome: OutcomeChecks | None = None
-        if scenario.x_outcome:
-            disturbances = Disturbances(world, view, scenario.cluster, self._uptime)
-            world.observers.append(disturbances)
-            run = Observed(
-                scenario,
-                world,
-                view,
-                self.monitor,
-                disturbances,
-                self._uptime,
-                self.traffic.servers,
-            )
-            self.outcome = OutcomeChecks(run, self.timeline, self.actions, self._on_violation)
-            self.monitor.outcome = self.outcome.checks
-            self.clients.on_answer = self.outcome.on_answer
+        self.outcome = self._attach_outcome_checks(scenario) if scenario.x_outcome else None
         # only the monitor needs to see steps, so that one call for each is enough
         self.on_boot, self.on_step = self.monitor.on_boot, self.monitor.on_step
         self.on_crash = self.monitor.on_crash
@@ -126,6 +112,24 @@ class Simulation:
             gossip = GossipMonitor(self._uptime, self._world_time, self._on_violation)
             self.monitor.gossip = gossip.invariants
             world.observers.append(gossip)
+
+    def _attach_outcome_checks(self, scenario: Scenario) -> OutcomeChecks:
+        """Create the outcome checks, and connect them to the world, the monitor and the clients."""
+        # Most runs have no outcome checks, and needn't wait for their many modules to load.
+        from simswarm.runner.outcome.base import Observed
+        from simswarm.runner.outcome.checks import OutcomeChecks
+        from simswarm.runner.outcome.disturbances import Disturbances
+
+        world, view = self._world, self.view
+        disturbances = Disturbances(world, view, scenario.cluster, self._uptime)
+        world.observers.append(disturbances)
+        run = Observed(
+            scenario, world, view, self.monitor, disturbances, self._uptime, self.traffic.servers
+        )
+        outcome = OutcomeChecks(run, self.timeline, self.actions, self._on_violation)
+        self.monitor.outcome = outcome.checks
+        self.clients.on_answer = outcome.on_answer
+        return outcome
 
     def on_swarm_up(self) -> None:
         """Start the clocks, when the swarm is up and t = 0 has been marked."""

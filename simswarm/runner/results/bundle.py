@@ -30,15 +30,17 @@ from functools import cached_property
 from hashlib import sha256
 from itertools import zip_longest
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import msgspec
 
 from simswarm.files.userfiles import open_file, replacing, unpacked_lines
-from simswarm.runner.results.result import Json
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.trace import TraceRecord, record_of
 from simswarm.worlds.sim.trace_store import TraceStore
+
+if TYPE_CHECKING:  # Reading a bundle shouldn't load the simulator.
+    from simswarm.runner.results.result import Json
 
 SUFFIX = ".swrun"
 DEFAULT_FOLDER = Path(".simswarm/runs")

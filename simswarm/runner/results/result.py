@@ -9,13 +9,12 @@ Not here: how verdicts are reached (`runner/expectations/`), the file it is kept
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Any, TypeAlias
+from typing import TYPE_CHECKING, Any, TypeAlias
 
 import msgspec
 
 from simswarm.check.invariant import Invariant
 from simswarm.runner.expectations.checker import ExpectationResult, Verdict
-from simswarm.runner.outcome.checks import OutcomeChecks
 from simswarm.runner.premises import UnmetPremise
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.ground_truth import GroundTruth
@@ -30,6 +29,9 @@ from simswarm.swarm.base.values import label
 from simswarm.swarm.model.objects import STATE_NAMES
 from simswarm.swarm.model.specs import ServiceSpec, mode_word
 from simswarm.swarm.model.versions import is_at_least
+
+if TYPE_CHECKING:
+    from simswarm.runner.outcome.checks import OutcomeChecks
 
 Json: TypeAlias = dict[str, Any]
 
