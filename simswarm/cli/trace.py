@@ -14,6 +14,7 @@ from simswarm.cli.exits import NOT_DETERMINISTIC, InvalidUsage, guarded, refuse_
 from simswarm.cli.run import duration_option
 from simswarm.cli.state import put, put_detail, put_json, put_json_stream, state, warn
 from simswarm.files.userfiles import refuse_inputs, write_file
+from simswarm.swarm.base.errors import InvalidSpec
 
 SPECIFICATION = ("SwarmRaft.tla", "RaftTrace.tla", "RaftTrace.cfg")
 
@@ -41,6 +42,8 @@ def trace(
         refuse_options("--tla needs all Raft events from the start of the run", filters)
         _export_tla(bundle, tla, until)
         return
+    if kind is not None:
+        _check_kind(kind)
     opened = open_bundle(bundle)
     first = None if since is None else _instant(since, "--since")
     last = None if until is None else _instant(until, "--until")
@@ -91,6 +94,15 @@ def _export_tla(bundle: str, folder: Path, until: str | None) -> None:
     put(f"{folder}: {count} events of Raft, and the specification")
     command = "java -cp tla2tools.jar tlc2.TLC -difftrace RaftTrace"
     put_detail(f"check   {command}   (there; docs/how-to/formal.md)", wrap=False)
+
+
+def _check_kind(pattern: str) -> None:
+    from simswarm.swarm.base.trace_schema import match_kinds
+
+    try:
+        match_kinds(pattern)
+    except InvalidSpec as error:
+        raise InvalidUsage(f"--kind: {error.message}") from None
 
 
 def _instant(text: str, flag: str) -> float:

@@ -25,8 +25,8 @@ class KnownTasks:
 
     def on_record(self, record: TraceRecord) -> None:
         """Apply a record."""
-        node, network = record.node, record.get("network")
-        match record.kind, record.get("action"):
+        node, network = record.node, record.get("network", None)
+        match record.kind, record.get("action", None):
             case "overlay.network", "join":
                 self._joined[node].add(network)
             case "overlay.network", _:

@@ -51,7 +51,7 @@ class PatchTelling:
             case "process.power":
                 return record.node in self._shutting_down and bool(record.get("on"))
             case "process.restart" | "raft.role":
-                return record.node in self._shutting_down and record.get("role") != "leader"
+                return record.node in self._shutting_down and record.get("role", None) != "leader"
             case "node.state":
                 return record.get("subject") in self._shutting_down
             case "node.availability" | "gossip.member":

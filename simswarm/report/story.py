@@ -29,7 +29,8 @@ from simswarm.report.patch_story import PatchTelling
 from simswarm.report.service_story import SecretTelling, ServiceTelling, converged_words
 from simswarm.scenario.model.event import select_verbs
 from simswarm.swarm.base.time import SECOND, Duration, Instant
-from simswarm.swarm.base.trace import COMMITTED_KINDS, TraceRecord
+from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace_schema import COMMITTED_KINDS
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.defaults import WEDGE_TIMEOUT
 

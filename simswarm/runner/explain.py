@@ -67,7 +67,7 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
         at_decision = runner if placed is None else ScenarioRunner.replayed(scenario, decided)
         decision = _decide(at_decision, str(last.get("task")))
     entered = next(one for one in changes if one.get("to") == last.get("to"))
-    records = [one for one in runner.world.trace if one.get("task") == last.get("task")]
+    records = [one for one in runner.world.trace if one.get("task", None) == last.get("task")]
     records = [record for record in records if record.t <= at]
     awaits = [record.get("volumes") for record in records if record.kind == "task.awaits"]
     waits = last.get("to") == "preparing" and awaits and awaits[-1]

@@ -304,7 +304,7 @@ class Engines:
         if record.kind not in ("engine.container", "engine.health"):
             return
         host, daemon = self.hosts[record.node], self.state.daemons[record.node]
-        action, task, now = record.get("action"), record.get("task"), self.session.world.now
+        action, task, now = record.get("action", None), record.get("task"), self.session.world.now
         if action == "create":
             newest = next(reversed(host.engine.containers.values()))
             daemon.containers[newest.id] = LocalContainer(newest, now)

@@ -614,13 +614,19 @@ def test_the_replay_of_an_interrupted_run_decides_no_more_than_it(cli, here, mon
     assert line in " ".join(out.split())
 
 
-@pytest.mark.parametrize("kind", ["*", "process.crash", "none"])
+@pytest.mark.parametrize("kind", ["*", "process.crash", "live.waited"])
 def test_a_trace_as_json_has_the_records_of_its_lines(cli, kind):
     cli("run", "tiny.yaml", "-q")
     lines = cli("trace", "last", "--kind", kind)[1].splitlines()
     whole = json.loads(cli("trace", "last", "--kind", kind, "--format", "json")[1])
     assert whole["records"] == [json.loads(line) for line in lines]
     assert whole["bundle"].endswith(".swrun")
+
+
+def test_a_misspelt_trace_kind_is_a_usage_error(cli):
+    code, _, err = cli("trace", "last", "--kind", "tsak.*")
+    assert code == 2
+    assert "--kind: no trace kind matches 'tsak.*'; did you mean 'task.*'?" in err
 
 
 def test_empty_columns_of_a_sweep_have_their_types_in_parquet(cli, here):

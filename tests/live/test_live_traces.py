@@ -114,17 +114,17 @@ def world(tmp_path: Path) -> Iterator[LiveWorld]:
 def test_records_of_several_nodes_are_merged_by_time(world: LiveWorld) -> None:
     sink, now = Sink(world), world.now
     world.mark_origin()
-    world.add_entry("m1", Observed(now + 10, "b", ()))
-    world.add_entry("m2", Observed(now + 5, "a", ()))
+    world.add_entry("m1", Observed(now + 10, "event", ()))
+    world.add_entry("m2", Observed(now + 5, "call", ()))
     world.add_entry("m2", Applied(now + 11, 3, CHANGES))
-    world.add_entry("m3", Observed(now + 12, "own", ()))
+    world.add_entry("m3", Observed(now + 12, "expect", ()))
     world.add_entry("m1", Seen(now + 13, RaftStepped(1, Role.FOLLOWER, 1)))
     world.env.run(until=now + 14)
     assert sink.log == [
-        (5, "m2", "a"),
-        (10, "m1", "b"),
+        (5, "m2", "call"),
+        (10, "m1", "event"),
         ("m2", 3),
-        (12, "m3", "own"),
+        (12, "m3", "expect"),
         ("m1", RaftStepped(1, Role.FOLLOWER, 1)),
     ]
 
@@ -143,20 +143,20 @@ def test_a_command_ends_at_the_observed_time_and_a_fault_at_the_machines(world: 
 def test_a_record_that_comes_late_does_not_turn_time_back(world: LiveWorld) -> None:
     sink, now = Sink(world), world.now
     world.mark_origin()
-    world.add_entry("m1", Observed(now + 20, "a", ()))
+    world.add_entry("m1", Observed(now + 20, "call", ()))
     world.env.run(until=now + 21)
-    world.add_entry("m2", Observed(now + 10, "late", ()))
+    world.add_entry("m2", Observed(now + 10, "event", ()))
     world.env.run(until=now + 22)
-    assert sink.log == [(20, "m1", "a"), (21, "m2", "late")]
+    assert sink.log == [(20, "m1", "call"), (21, "m2", "event")]
 
 
 def test_records_before_the_origin_get_negative_times_when_it_is_known(world: LiveWorld) -> None:
     sink, now = Sink(world), world.now
-    world.add_entry("m1", Observed(now + 10, "a", ()))
+    world.add_entry("m1", Observed(now + 10, "call", ()))
     world.env.run(until=now + 30)
     assert sink.log == []
     world.mark_origin()
-    assert sink.log == [(-20, "m1", "a")]
+    assert sink.log == [(-20, "m1", "call")]
 
 
 def test_ctrl_c_between_two_steps_of_the_event_loop_does_not_hang(

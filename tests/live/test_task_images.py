@@ -269,9 +269,9 @@ def test_stand_ins_and_real_images_leave_the_records_of_a_simulation(
         found = {}
         for record in (one for one in trace if one.kind.startswith("engine.")):
             # Engines differ in whether they stop a container that has ended.
-            if record.get("action") not in ("stop", "remove"):
+            if record.get("action", None) not in ("stop", "remove"):
                 fields = {name: value for name, value in record.fields if name != "task"}
-                found.setdefault(record.get("service"), []).append((record.kind, fields))
+                found.setdefault(record.get("service", None), []).append((record.kind, fields))
         return found
 
     assert lives(run.trace) == lives(ScenarioRunner(scenario).run().trace)

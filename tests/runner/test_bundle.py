@@ -105,6 +105,16 @@ def test_what_is_no_bundle_is_refused(tmp_path):
         ("result.json", b"[]", "result.json is damaged"),
         ("trace.ndjson.gz", b"\x1f\x8bnonsense", "its trace is damaged"),
         ("trace.ndjson.gz", gzip.compress(b'{"t": 1\n', mtime=0), "its trace is damaged"),
+        (
+            "trace.ndjson.gz",
+            gzip.compress(b'{"t":1,"node":"","kind":"live.port"}', mtime=0),
+            "another version.*record 1: unknown trace kind 'live.port'",
+        ),
+        (
+            "trace.ndjson.gz",
+            gzip.compress(b'{"t":1,"node":"","kind":"call","eror":""}', mtime=0),
+            "record 1: .*did you mean 'error'",
+        ),
     ],
 )
 def test_damage_is_named(bundle, tmp_path, part, data, words):

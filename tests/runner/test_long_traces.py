@@ -32,7 +32,7 @@ def short():
 
 
 def padded(done, texts):
-    records = [record_of(4 * 10**9, "m1", "padding", (("text", text),)) for text in texts]
+    records = [record_of(4 * 10**9, "m1", "live.host_fault", (("text", text),)) for text in texts]
     return replace(done, records=[*done.records, *records])
 
 

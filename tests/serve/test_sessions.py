@@ -87,6 +87,12 @@ def test_the_trace_is_sent_as_it_grows_and_can_be_resumed(server):
     assert (b"process.pause" in rest, b"process.resume" in rest) == (False, True)
 
 
+def test_a_misspelt_trace_kind_is_a_bad_request(server):
+    response = server.send("GET", "/simswarm/trace?follow=0&kind=task.stat")
+    assert response.status == 400
+    assert "did you mean 'task.state'?" in response.body["message"]
+
+
 def test_a_fork_starts_equal_and_goes_its_own_way(server):
     server.create("forked", replicas=6)
     digest = server.converge()["digest"]

@@ -193,7 +193,7 @@ def _converge(runner: ScenarioRunner, progress: Progress | None) -> str:
     errors = {
         record.get("service"): record.get("error")
         for record in runner.world.trace
-        if record.t >= start and record.kind.startswith("task.") and record.get("error")
+        if record.t >= start and record.kind.startswith("task.") and record.get("error", None)
     }
     return "; ".join([lacks, *(f"{service}: {error}" for service, error in errors.items())])
 
@@ -359,13 +359,13 @@ def _read(
     levels: dict[str, list[tuple[Instant, int]]] = {name: [] for name in plans}
     truth = ground_truth.GroundTruth()
     for record in runner.world.trace:
-        plan = plans.get(str(record.get("service")))
+        plan = plans.get(str(record.get("service", None)))
         if plan is None:
             continue
         up = running[plan.name]
         if record.kind.startswith("engine."):
             truth.on_record(record)
-            task = record.get("task")
+            task = record.get("task", None)
             container = truth.containers.get((record.node, task))
             if container and container.healthy and _is_open(runner.simulation.view, container):
                 up.add(task)

@@ -83,7 +83,7 @@ def raft_steps(records: Sequence[TraceRecord]) -> list[Step]:
         )
         received = first.get("id") if first.kind == "net.delivered" else None
         text = _text(first) if first.kind == "net.delivered" else _cause(before, after, group)
-        notable = any(record.get("message") in _VOTES for record in group)
+        notable = any(record.get("message", None) in _VOTES for record in group)
         state = None if after is before else after
         steps.append(Step(first.t, node, text, state, received, sent, notable=notable))
     return steps

@@ -16,7 +16,7 @@ from simswarm.report.viewer.tracks import Status, Track, Tracks, milliseconds, n
 from simswarm.scenario.model.traffic import flow_names
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import SECOND, Instant
-from simswarm.worlds.sim.recorder import FULL_ONLY
+from simswarm.swarm.base.trace_schema import FULL_ONLY
 
 MAX_POINTS = 1_000
 """Failed requests are counted in at most this many intervals."""

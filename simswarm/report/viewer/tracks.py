@@ -131,8 +131,8 @@ class Tracks:
             self._update_service(service)
 
     def _on_task(self, record: TraceRecord) -> None:
-        task = record.get("task")
-        match record.kind, record.get("action"):
+        task = record.get("task", None)
+        match record.kind, record.get("action", None):
             case "engine.container", "start":
                 self._containers[task] = record
             case "engine.container", "die" | "remove":
@@ -200,7 +200,7 @@ class Tracks:
     def _last(self, kind: str, name: str) -> TraceRecord | None:
         """Return an object's last change of this kind, unless the object was removed since."""
         for change in reversed(self._committed[kind.partition(".")[0], name]):
-            if change.kind.endswith(".removed") or change.get("action") == "remove":
+            if change.kind.endswith(".removed") or change.get("action", None) == "remove":
                 break
             if change.kind == kind:
                 return change

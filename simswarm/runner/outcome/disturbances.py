@@ -154,15 +154,15 @@ class Disturbances:
     # ── faults ───────────────────────────────────────────────────────────────────────────────
 
     def _on_network(self, record: TraceRecord) -> None:
-        fault = record.get("fault")
+        fault = record.get("fault", None)
         match record.kind:
             case "network.partition" | "network.link" if "raft" not in record.get("only", ["raft"]):
                 return  # it affects only gossip or the traffic of containers
             case "network.partition" | "network.link":
                 # on a slow link, one of Raft's calls may hold up the next until it times out
-                is_slow = any(map(record.get, ("latency", "jitter", "bandwidth")))
+                is_slow = any(record.get(name, 0) for name in ("latency", "jitter", "bandwidth"))
                 self._set(SWARM, fault, is_on=True, delay=SEND_TIMEOUT if is_slow else 0)
-                if record.get("drop"):
+                if record.get("drop", None):
                     self._dropping.add(fault)
             case "network.heal" if fault is not None:
                 self._set(SWARM, fault, is_on=False)

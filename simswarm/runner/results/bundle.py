@@ -37,6 +37,7 @@ import msgspec
 from simswarm.files.userfiles import open_file, replacing, unpacked_lines
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.trace import TraceRecord, record_of
+from simswarm.swarm.base.trace_schema import TraceSchemaError, check_fields
 from simswarm.worlds.sim.trace_store import TraceStore
 
 if TYPE_CHECKING:  # Reading a bundle shouldn't load the simulator.
@@ -258,8 +259,20 @@ class Bundle:
             raise BundleError(f"{self.path}: its trace is damaged ({error})") from None
 
     def records(self) -> Iterator[Json]:
-        """Yield the records of the trace as JSON objects."""
-        for _, record in self.pairs():
+        """Yield the records of the trace as JSON objects.
+
+        Raises:
+            BundleError: the trace is damaged, or has a kind or field that is not declared.
+        """
+        for number, (_, record) in enumerate(self.pairs(), 1):
+            names = [name for name in record if name not in ("t", "node", "kind")]
+            try:
+                check_fields(record["kind"], tuple(names))
+            except TraceSchemaError as error:
+                raise BundleError(
+                    f"{self.path}: its trace is damaged, or from another version of simswarm "
+                    f"(`simswarm trace` still prints it): record {number}: {error}"
+                ) from None
             yield record
 
     def __iter__(self) -> Iterator[Json]:
@@ -279,7 +292,7 @@ class Bundle:
         return records
 
     def pairs(self) -> Iterator[tuple[bytes, Json]]:
-        """Yield every line of the trace with its record.
+        """Yield every line of the trace with its record, whose kind and fields may be unknown.
 
         Raises:
             BundleError: the trace is damaged.
@@ -363,7 +376,9 @@ def first_difference(a: Bundle, b: Bundle) -> Json | None:
     equal. Times before t = 0 are compared from the first record on, since t = 0 itself depends on
     how long the swarm takes to form or to converge."""
     lead = None
-    for number, (left, right) in enumerate(zip_longest(a.records(), b.records()), 1):
+    # Unknown kinds and fields are allowed, so that runs of different versions can be compared.
+    traces = [(record for _, record in bundle.pairs()) for bundle in (a, b)]
+    for number, (left, right) in enumerate(zip_longest(*traces), 1):
         is_equal = left == right
         if left is not None and right is not None and max(left["t"], right["t"]) < 0:
             lead = left["t"] - right["t"] if lead is None else lead

@@ -14,7 +14,6 @@ import sys
 import warnings
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeAlias
 
@@ -33,6 +32,7 @@ from simswarm.scenario.model import Cluster, Event, Scenario
 from simswarm.swarm.base.errors import InvalidSpec, PrivateFileWarning
 from simswarm.swarm.base.time import Duration, Span, duration_argument
 from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace_schema import match_kinds
 from simswarm.swarm.base.words import plural
 from simswarm.worlds.sim.digest import Checkpoint
 
@@ -51,12 +51,20 @@ class Trace(tuple[TraceRecord, ...]):
     __slots__ = ()
 
     def records(self, kind: str | None = None, node: str | None = None) -> list[TraceRecord]:
-        """Return the records of this kind (`task.*` for several) and node, in order of time."""
+        """Return the records of a kind and node, in order of time.
+
+        Args:
+            kind: a kind, or a pattern such as `task.*`; None for all kinds.
+            node: the name of a node; None for all nodes.
+
+        Raises:
+            InvalidSpec: `kind` matches no kind of `docs/trace-format.md`.
+        """
+        kinds = match_kinds("*" if kind is None else kind)
         return [
             record
             for record in self
-            if (kind is None or fnmatchcase(record.kind, kind))
-            and (node is None or record.node == node)
+            if record.kind in kinds and (node is None or record.node == node)
         ]
 
     def plot(self, kind: str, end: float, cluster: Cluster) -> Drawing:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from fnmatch import fnmatchcase
 
 import msgspec
 from starlette.responses import Response
@@ -24,6 +23,7 @@ from simswarm.serve.session import MAX, Session, parse_speed
 from simswarm.serve.streams import POLL_SECONDS, Chunks, Stream
 from simswarm.serve.timestamps import Timestamps
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, format_duration, parse_duration
+from simswarm.swarm.base.trace_schema import match_kinds
 
 BATCH = 1000
 CONVERGENCE_LIMIT: Duration = 10 * MINUTE
@@ -230,7 +230,7 @@ async def _requests(request: ApiRequest) -> object:
 
 
 async def _trace(request: ApiRequest) -> Response:
-    kind, node = request.query("kind") or "*", request.query("node")
+    kinds, node = match_kinds(request.query("kind") or "*"), request.query("node")
     last = request.http.headers.get("last-event-id", "")
     follows = not request.query("follow") or request.flag("follow")
 
@@ -239,8 +239,8 @@ async def _trace(request: ApiRequest) -> Response:
             batch = request.session.world.trace[position : position + BATCH]
             for number, record in enumerate(batch, position):
                 position = number + 1
-                nodes = ("", record.node, record.get("assigned"))
-                if fnmatchcase(record.kind, kind) and node in nodes:
+                nodes = ("", record.node, record.get("assigned", None))
+                if record.kind in kinds and node in nodes:
                     yield b"id: %d\ndata: %b\n\n" % (number, record.line())
             if len(batch) < BATCH and not follows:
                 return

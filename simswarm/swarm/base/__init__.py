@@ -2,5 +2,5 @@
 
 Reading order: `values` (immutable records), `time`, `entropy` (random numbers), `ids`, `effects`
 (the inputs and outputs of a node), `engine` (commands to a container engine), `records` (the format
-of files), `errors`, `trace` (the format of the trace).
+of files), `errors`, `trace` and `trace_schema` (the format of the trace).
 """

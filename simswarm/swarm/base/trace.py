@@ -7,7 +7,8 @@ The leader records committed changes of objects. A new leader can't know which o
 the former one recorded before it crashed, so it records them again. `DuplicateFilter` drops these
 duplicates when the records of all nodes are merged.
 
-Not here: trace files (`runner/results/bundle.py`), the digest (`sim/digest.py`).
+Not here: kinds and fields (`trace_schema.py`), trace files (`runner/results/bundle.py`), the
+digest (`sim/digest.py`).
 """
 
 from __future__ import annotations
@@ -18,6 +19,14 @@ import msgspec
 
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.trace_schema import (
+    ALL_FIELDS,
+    COMMITTED_KINDS,
+    FIELDS,
+    TraceSchemaError,
+    check_fields,
+    explain_invalid_read,
+)
 
 
 class TraceRecord(msgspec.Struct, frozen=True, gc=False):
@@ -35,10 +44,24 @@ class TraceRecord(msgspec.Struct, frozen=True, gc=False):
         """Names and values, in the order in which they were recorded."""
         return tuple(zip(self.names, self.values, strict=True))
 
-    def get(self, name: str, default: Any = None) -> Any:
-        """Return the value of a field, or the default if the record has no such field."""
+    def get(self, name: str, default: Any = ...) -> Any:
+        """Return the value of a field.
+
+        Args:
+            name: a field that `docs/trace-format.md` lists.
+            default: the result if this record lacks the field. Pass it to read records of several
+                kinds. Without it, an absent field of the record's own kind gives None.
+
+        Raises:
+            LookupError: the record's kind has no such field; with a default, no kind has.
+        """
         names = self.names
-        return self.values[names.index(name)] if name in names else default
+        if name in names:
+            return self.values[names.index(name)]
+        has_default = default is not ...
+        if name not in (ALL_FIELDS if has_default else FIELDS[self.kind]):
+            raise TraceSchemaError(explain_invalid_read(self.kind, name, has_default=has_default))
+        return default if has_default else None
 
     def line(self) -> bytes:
         """Return the record as a JSON object without a newline; `t` in seconds, nine digits."""
@@ -49,32 +72,18 @@ class TraceRecord(msgspec.Struct, frozen=True, gc=False):
         return head + msgspec.json.encode(self.node) + b"," + body[1:]
 
 
-_names: dict[tuple[str, ...], tuple[str, ...]] = {}
-
-
 def record_of(
     t: Instant, node: str, kind: str, fields: tuple[tuple[str, Field], ...]
 ) -> TraceRecord:
-    """Create a record that shares the tuple of its field names with others."""
+    """Create a record that shares the tuple of its field names with others.
+
+    Raises:
+        TraceSchemaError: the kind or a field is not declared.
+    """
     by_name = dict(fields)
-    names = tuple(by_name)
-    return TraceRecord(t, node, kind, _names.setdefault(names, names), tuple(by_name.values()))
+    names = check_fields(kind, tuple(by_name))
+    return TraceRecord(t, node, kind, names, tuple(by_name.values()))
 
-
-COMMITTED_KINDS = frozenset(
-    {
-        "task.state",
-        "task.message",
-        "task.removed",
-        "node.state",
-        "node.availability",
-        "node.role",
-        "node.removed",
-        "service.spec",
-        "service.update",
-    }
-)
-"""Kinds recorded when a log entry is applied; their last field is the entry's `index`."""
 
 FORCED_NEW_CLUSTER = "raft.alone"
 """A manager was restarted with `--force-new-cluster`: the log continues at a lower index."""

@@ -37,6 +37,7 @@ from simswarm.swarm.base.effects import Effect, Field, Identity
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import RemoteProtocolError, SimswarmError, describe_os_error
 from simswarm.swarm.base.time import Instant, Now
+from simswarm.swarm.base.trace_schema import FULL_ONLY, check_fields
 from simswarm.swarm.manager.manager import Manager
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.node.node import Node
@@ -91,9 +92,6 @@ MAX_SUPERVISORS = 8
 IDLE_SECONDS = 24 * 3600
 MAX_LINE_BYTES = 64 * 1024 * 1024
 STOPPED, START_FAILED, HALTED, BUG, TRACE_FAILED = 0, 2, 3, 70, 74
-
-FULL_ONLY = ("raft.commit", "raft.apply")
-"""Kinds that a trace of level `normal` doesn't contain."""
 
 
 class NodeProcess:
@@ -206,6 +204,7 @@ class NodeProcess:
 
     def record(self, at: Instant, kind: str, fields: tuple[tuple[str, Field], ...]) -> None:
         """Write a trace record."""
+        check_fields(kind, tuple(dict(fields)))
         if self._full or kind not in FULL_ONLY:
             self._trace.add(Observed(at, kind, fields))
             self._flush_soon()

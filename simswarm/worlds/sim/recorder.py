@@ -24,22 +24,11 @@ from msgspec.structs import replace
 from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import DuplicateFilter, TraceRecord, record_of
+from simswarm.swarm.base.trace_schema import FULL_ONLY, check_fields
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.trace_store import TraceStore
 
 Level = Literal["normal", "full"]
-FULL_ONLY = frozenset(
-    {
-        "net.sent",
-        "net.delivered",
-        "net.dropped",
-        "raft.commit",
-        "raft.apply",
-        "raft.log",
-        "client.answer",
-    }
-)
-"""Kinds that only a full trace contains: one or more for every message or log entry."""
 Fields = tuple[tuple[str, Field], ...]
 
 
@@ -72,12 +61,16 @@ class Recorder:
         self.sinks = sinks
 
     def record(self, node: str, kind: str, fields: Fields) -> None:
-        """Add a record with the current time."""
-        if not self._keeps_all and kind in FULL_ONLY:
-            return
-        if self._duplicates.is_duplicate(kind, fields):
-            return
-        if self.origin is None:
+        """Add a record with the current time.
+
+        Raises:
+            TraceSchemaError: the kind or a field is not declared, even if the record isn't kept.
+        """
+        is_omitted = not self._keeps_all and kind in FULL_ONLY
+        if is_omitted or self._duplicates.is_duplicate(kind, fields):
+            check_fields(kind, tuple(dict(fields)))
+        elif self.origin is None:
+            check_fields(kind, tuple(dict(fields)))
             self._buffer.append(_Buffered(self._env.now, node, kind, fields))
         else:
             self._keep(record_of(self._env.now - self.origin, node, kind, fields))

@@ -11,6 +11,6 @@ def test_a_start_first_update_may_complete_beside_an_old_task():
     target = CONTROLS["control-plane"].control["control-plane"]
     outcome = run_scenario(target.scenario(55002478))
     assert outcome.failures == ()
-    records = [one for one in outcome.run.trace if one.get("service") == "s9"]
-    completed = next(one.t for one in records if one.get("to") == "completed")
-    assert any(one.t > completed and one.get("image") == "good:1" for one in records)
+    records = [one for one in outcome.run.trace if one.get("service", None) == "s9"]
+    completed = next(one.t for one in records if one.get("to", None) == "completed")
+    assert any(one.t > completed and one.get("image", None) == "good:1" for one in records)

@@ -196,5 +196,5 @@ def test_a_config_that_a_service_has_already_may_be_refused(monkeypatch):
     twice = twice.replace("2800ms", "2780ms", 1)
     monkeypatch.setattr(checks, "CHECKS", (AnswersAreTrue,))
     done = simswarm.run(twice)
-    assert any("conflicting target" in str(record.get("error")) for record in done.trace)
+    assert any("conflicting target" in str(record.get("error", None)) for record in done.trace)
     assert not [one.name for one in done.invariants if one.violations]

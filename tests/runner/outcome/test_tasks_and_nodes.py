@@ -124,7 +124,7 @@ def test_a_difference_must_end_promptly_while_nothing_is_wrong(monkeypatch):
 def test_a_node_may_be_marked_down_after_a_fault(monkeypatch):
     scenario = BUSY + "  - {at: 2s, pause: w1, for: 5s}\n"
     assert objections(monkeypatch, scenario, CAUSES, CONTAINERS, AGREEMENT, INCIDENTS) == []
-    assert any(one.get("to") == "down" for one in simswarm.run(scenario).trace)
+    assert any(one.get("to", None) == "down" for one in simswarm.run(scenario).trace)
 
 
 def test_a_container_that_is_created_before_its_node_has_a_session_gets_its_files(monkeypatch):
@@ -144,7 +144,7 @@ events:
   - {at: 4800ms, crash: m1, for: 100ms}
 """
     assert objections(monkeypatch, scenario, CAUSES, CONTAINERS) == []
-    starts = [one for one in simswarm.run(scenario).trace if one.get("action") == "start"]
+    starts = [one for one in simswarm.run(scenario).trace if one.get("action", None) == "start"]
     assert starts[-1].t > 7 * SECOND
 
 
@@ -152,7 +152,7 @@ def test_a_container_that_has_outlived_a_restart_of_its_node_needs_no_files(monk
     crash = "{at: 1s, crash: {target: all, lose: nothing, containers: run}, for: 100ms}"
     scenario = BUSY.replace("{at: 4s, container: {target: web.1, exit: 3}}", crash)
     assert objections(monkeypatch, scenario, CAUSES, CONTAINERS) == []
-    assert not any(one.get("to") == "failed" for one in simswarm.run(scenario).trace)
+    assert not any(one.get("to", None) == "failed" for one in simswarm.run(scenario).trace)
 
 
 def test_a_boot_excuses_no_missing_file_once_the_node_has_it_again(monkeypatch):

@@ -15,18 +15,23 @@ def test_a_record_prints_its_time_with_nine_digits_and_its_fields_in_order():
 
 
 def test_times_before_the_swarm_was_up_are_negative():
-    assert record_of(-1, "", "x", ()).line() == b'{"t":-0.000000001,"node":"","kind":"x"}'
-    assert record_of(-1_500_000_000, "", "x", ()).line().startswith(b'{"t":-1.500000000,')
+    assert record_of(-1, "", "event", ()).line() == b'{"t":-0.000000001,"node":"","kind":"event"}'
+    assert record_of(-1_500_000_000, "", "event", ()).line().startswith(b'{"t":-1.500000000,')
 
 
 def test_names_with_quotes_stay_json():
-    record = record_of(0, 'm"1', "x", (("a", ("b\n", "ü")),))
-    assert json.loads(record.line()) == {"t": 0, "node": 'm"1', "kind": "x", "a": ["b\n", "ü"]}
+    record = record_of(0, 'm"1', "event", (("targets", ("b\n", "ü")),))
+    assert json.loads(record.line()) == {
+        "t": 0,
+        "node": 'm"1',
+        "kind": "event",
+        "targets": ["b\n", "ü"],
+    }
 
 
 def test_fields_are_looked_up_by_name():
-    record = record_of(0, "m1", "x", (("a", 0),))
-    assert (record.get("a"), record.get("b"), record.get("b", 5)) == (0, None, 5)
+    record = record_of(0, "m1", "event", (("id", 0),))
+    assert (record.get("id"), record.get("text"), record.get("text", 5)) == (0, None, 5)
 
 
 def test_an_entry_recorded_again_is_a_repeat():

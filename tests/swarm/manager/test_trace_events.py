@@ -7,7 +7,8 @@ from pathlib import Path
 
 from simswarm.swarm.base.effects import Observe, Outbox
 from simswarm.swarm.base.time import SECOND, Now
-from simswarm.swarm.base.trace import COMMITTED_KINDS, DuplicateFilter
+from simswarm.swarm.base.trace import DuplicateFilter
+from simswarm.swarm.base.trace_schema import COMMITTED_KINDS
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.trace_events import TraceObserver
 from simswarm.swarm.model.objects import (

@@ -143,11 +143,11 @@ class Gossip(FakeNode):
                         self.out.send_frame(peer, b"hello" + word, Channel.CONTROL, after=token)
                         self.out.send_frame(peer, b"gossip", Channel.DATAGRAM)
                 self.out.set_timer(self.TICK, 100_000_000 + self.entropy.integer(0, 1_000_000))
-                self.out.observe("gossip.tick", word=word.hex())
+                self.out.observe("event", text=word.hex())
             case Deliver(source, _, frame) if frame.startswith(b"hello"):
                 self.out.send_frame(source, b"heard", Channel.CONTROL)
             case PeerLost(target, _):
-                self.out.observe("gossip.lost", peer=target)
+                self.out.observe("gossip.member", subject=target)
             case Written():
                 pass
 

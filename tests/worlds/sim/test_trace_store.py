@@ -27,7 +27,7 @@ def test_memory_does_not_grow_beyond_the_limit(monkeypatch):
     tracemalloc.start()
     for _ in range(6):
         for t in range(trace_store.BLOCK):
-            store.append(record_of(t, "m1", "note", (("text", f"number {t}"),)))
+            store.append(record_of(t, "m1", "event", (("text", f"number {t}"),)))
         used.append(tracemalloc.get_traced_memory()[0])
     tracemalloc.stop()
     assert used[-1] < 2 * used[0]

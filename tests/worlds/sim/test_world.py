@@ -124,7 +124,7 @@ def test_an_observation_more_does_not_change_the_digest():
     class Chatty(Gossip):
         def react(self, given):
             super().react(given)
-            self.out.observe("chatty", given=type(given).__name__)
+            self.out.observe("event", text=type(given).__name__)
 
     plain, chatty = gossiping(), World(1, boot=Chatty.boot)
     for name in ("m1", "m2", "m3"):
@@ -196,10 +196,10 @@ def test_records_before_the_origin_get_negative_times_when_it_is_marked():
     assert world.trace == []
     assert watcher.seen["record"] == 0
     world.mark_origin()
-    world.observe("", "note", text="up")
+    world.observe("", "event", text="up")
     assert (world.origin, world.t) == (3 * SECOND, 0)
     assert (world.trace[0].t, world.trace[0].kind) == (-2 * SECOND, "process.boot")
-    assert (world.trace[-1].t, world.trace[-1].kind) == (0, "note")
+    assert (world.trace[-1].t, world.trace[-1].kind) == (0, "event")
     assert watcher.seen["record"] == len(world.trace)
     assert all(one.t <= other.t for one, other in pairwise(world.trace))
 

@@ -41,7 +41,7 @@ def repair(world):
 
 
 def leaders(world):
-    return [record for record in world.trace if record.get("role") == "leader"]
+    return [record for record in world.trace if record.get("role", None) == "leader"]
 
 
 def test_three_managers_and_two_workers_form_a_swarm_and_run_a_service():
@@ -72,7 +72,7 @@ def test_a_worker_that_dies_is_replaced_after_its_heartbeats_and_the_restart_del
     assert 9 * SECOND < down.t - crashed < 17 * SECOND
     world.boot("w1")
     world.run(world.now + 20 * SECOND)
-    back = [record for record in world.trace if record.get("subject") == "w1"][-1]
+    back = [record for record in world.trace if record.get("subject", None) == "w1"][-1]
     assert (back.kind, back.get("to")) == ("node.state", "ready")
 
 

@@ -91,7 +91,7 @@ def _states(record: TraceRecord) -> Iterator[tuple[str, Sequence[str], str]]:
     get = record.get
     match record.kind:
         case "task.state" | "task.removed":
-            running = get("to") == "running"
+            running = get("to", None) == "running"
             yield "services", get("task"), f"{get('service')} {get('image')}" if running else ""
         case "engine.container" if get("action") in ("start", "die", "remove"):
             running = get("action") == "start"

@@ -52,7 +52,7 @@ class History:
         self.is_forced |= record.kind == FORCED_NEW_CLUSTER
         if record.kind == "node.left":
             self._strangers.add(record.node)
-        if record.get("role") == "leader":
+        if record.get("role", None) == "leader":
             self._leaders.add(record.node)
             self._current_since = None
         elif record.node in self._leaders:

@@ -186,8 +186,8 @@ class ExpectedTables:
         tables = self._run.view.gossip_tables(record.node)
         if tables is None:
             return
-        history, task = self._histories[tables.gossip.name], record.get("task")
-        match record.get("action"):
+        history, task = self._histories[tables.gossip.name], record.get("task", None)
+        match record.get("action", None):
             case "leave":
                 history.left.add(record.get("network"))
             case "add" if balancer := self._balancer(task, record.get("network")):

@@ -70,8 +70,10 @@ class GossipComesToRest(OutcomeCheck):
         self._has_changed = True
         if record.kind == "overlay.record":
             self._last_change[record.node] = self.clock()
-        if record.get("action") == "remove" and (tables := self.view.gossip_tables(record.node)):
-            self._first_removals.setdefault(tables, (record.get("task"), self.run.world.now))
+        if record.get("action", None) == "remove" and (
+            tables := self.view.gossip_tables(record.node)
+        ):
+            self._first_removals.setdefault(tables, (record.get("task", None), self.run.world.now))
 
     def missing(self) -> str:
         tables = all_tables(self.run)

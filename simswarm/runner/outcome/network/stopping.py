@@ -28,11 +28,11 @@ class StoppingTasksGetNoRequests(OutcomeCheck):
 
     def on_record(self, record: TraceRecord) -> None:
         self._calm.on_record(record)
-        tables, task = self.view.gossip_tables(record.node), record.get("task")
+        tables, task = self.view.gossip_tables(record.node), record.get("task", None)
         if tables is None:
             return
         is_own = (record.node, task) in self.view.truth.containers
-        match record.get("action"):
+        match record.get("action", None):
             case "add" if is_own:
                 self._disabled.setdefault((tables, task), None)
             case "disable":

@@ -46,7 +46,7 @@ class ManagersCatchUp(GoalCheck):
         """The nodes that have got a membership in the Raft group, and no reason to be out."""
 
     def on_record(self, record: TraceRecord) -> None:
-        if record.get("action") == "start":
+        if record.get("action", None) == "start":
             self._started.add(record.node)
         elif record.kind != "process.crash" or record.get("lose") == "disk":
             self._started.discard(record.node)
@@ -129,9 +129,9 @@ class NodeStatesBecomeTrue(GoalCheck):
     def on_record(self, record: TraceRecord) -> None:
         if record.kind == "event":
             self._told_to_leave.update(leaving_nodes(record, self.view.nodes))
-        elif record.kind in _OUT_OF_THE_SWARM or record.get("lose") == "disk":
+        elif record.kind in _OUT_OF_THE_SWARM or record.get("lose", None) == "disk":
             self._members.pop(record.node, None)
-        elif record.get("to") == "open":
+        elif record.get("to", None) == "open":
             node = self.run.world.hosts[record.node].node
             if isinstance(node, Node):
                 self._members[record.node] = node.node_id

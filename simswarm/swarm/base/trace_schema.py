@@ -1,0 +1,578 @@
+"""The kinds of trace records and their fields.
+
+Writers and readers are checked against this table, because a misspelt or renamed field would
+otherwise disable a check silently. After changing the table, run `python -m tools.trace_format` to
+update `docs/trace-format.md`.
+
+Not here: the records themselves (`trace.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from difflib import get_close_matches
+from fnmatch import fnmatchcase
+from functools import lru_cache
+from typing import NamedTuple
+
+from simswarm.swarm.base.errors import InvalidSpec
+
+
+class Kind(NamedTuple):
+    """The declaration of a kind of record."""
+
+    name: str
+    fields: str
+    """The names of the fields in order, separated by spaces. A record may omit fields."""
+    when: str
+    """The description for the documentation, in Markdown."""
+    is_full_only: bool = False
+    """True if only a trace of level `full` contains this kind."""
+
+
+SCHEMA: Mapping[str, tuple[Kind, ...]] = {
+    "committed": (
+        Kind(
+            "task.state",
+            "task service slot assigned image from to desired message error exit_code index",
+            "a task is created (`from` is null), or its state or its desired state changes (`from`"
+            " = `to` when only the latter does). `slot` is null for tasks of global services, "
+            "`assigned` is a node or null",
+        ),
+        Kind(
+            "task.message",
+            "task service slot assigned state message error index",
+            "only the explanation changes, such as why a pending task can't be placed",
+        ),
+        Kind(
+            "task.removed",
+            "task service slot assigned state index",
+            "the task object is gone; `state` is its last one",
+        ),
+        Kind(
+            "node.state",
+            "subject from to message index",
+            "a node is created (`from` is null) or its status changes: unknown, down, ready, "
+            "disconnected",
+        ),
+        Kind(
+            "node.availability", "subject from to message index", "likewise: active, pause, drain"
+        ),
+        Kind("node.role", "subject from to message index", "likewise: worker, manager"),
+        Kind("node.removed", "subject index", "the node object is gone"),
+        Kind(
+            "service.spec",
+            "service action mode replicas image index",
+            "a service is created, updated (any part of its spec) or removed: `action` is create, "
+            "update or remove; `replicas` is null for global services",
+        ),
+        Kind(
+            "service.update",
+            "service from to message index",
+            "the state of its update changes: updating, paused, completed, rollback_started, "
+            "rollback_paused, rollback_completed; null where there is none",
+        ),
+    ),
+    "consensus": (
+        Kind(
+            "raft.role",
+            "role term leader previous_term",
+            "a manager boots, or changes its role (follower, candidate, leader) or its term. "
+            "`leader` is null if it knows none; `previous_term` is null unless only the term has "
+            "changed",
+        ),
+        Kind(
+            "raft.member",
+            "subject raft_id action",
+            "a manager starts with an empty log as a member of the bootstrap list (`action` is "
+            "add); or, by the leader, a change of membership is applied (add, promote, demote, "
+            "remove)",
+        ),
+        Kind(
+            "raft.alone",
+            "index term dropped",
+            "this manager was told to go on without the others (`--force-new-cluster`): from this "
+            "entry on the log is its own, and indexes of `committed` records may come again. "
+            "`dropped`: entries behind it that it did not know to be committed",
+        ),
+        Kind(
+            "raft.timeout",
+            "subject snapshot",
+            "a Raft message or snapshot for that manager got no response within 2 s, because the "
+            "link is slow",
+        ),
+        Kind(
+            "raft.snapshot",
+            "index term action bytes",
+            "a snapshot of the state after that entry is durable here: `made` here, or a leader's "
+            "`installed` in place of entries that this manager lacked",
+        ),
+        Kind(
+            "store.wedged",
+            "successor",
+            "this leader has waited for 30 s for one write to be committed, and asks another "
+            "manager to lead; null where there is none",
+        ),
+        Kind(
+            "raft.commit",
+            "index term",
+            "The leader finds that a quorum holds entries up to this one",
+            is_full_only=True,
+        ),
+        Kind("raft.apply", "index term", "A manager has applied them", is_full_only=True),
+        Kind(
+            "raft.log",
+            "from terms commit compacted role term input",
+            "In simulation: a manager boots, or its log, commit index, role or term changes: "
+            "entries with these terms replace all entries from index `from` on. A snapshot has "
+            "replaced the entries up to `compacted`; `input` is the kind of the step's input, such"
+            " as `TimerFired`",
+            is_full_only=True,
+        ),
+    ),
+    "nodes": (
+        Kind(
+            "node.stopping",
+            "containers",
+            "a node begins to shut down in good order, with so many running containers; "
+            "`process.crash` follows when they are removed",
+        ),
+        Kind(
+            "node.left", "", "a node has left its swarm and deleted its data; its node object stays"
+        ),
+        Kind(
+            "node.manager",
+            "action raft_id members",
+            "a node's manager half starts or stops while the node runs: it was promoted, demoted, "
+            "or put out of the Raft group; `members`, with start: who was in it already",
+        ),
+        Kind(
+            "agent.session",
+            "manager to message",
+            "an agent's session with a manager is `open` or `closed`, and why",
+        ),
+        Kind(
+            "secret.delivered",
+            "secret service sha256",
+            "a node received a secret for a task of this service (empty: for a cluster volume); "
+            "`sha256` is the beginning of its payload's digest",
+        ),
+        Kind("secret.removed", "secret service sha256", "a node was told to forget a secret"),
+        Kind("config.delivered", "config service sha256", "like `secret.delivered`, for a config"),
+        Kind("config.removed", "config service sha256", "a node was told to forget a config"),
+        Kind(
+            "secret.driver",
+            "secret driver service message",
+            "the leader asked a secret's driver to provide it for a task of this service; "
+            "`message`: why it didn't",
+        ),
+        Kind(
+            "volume.plugin",
+            "volume plugin action subject message",
+            "a volume plugin was asked by the leader to `create`, `delete`, `publish` or "
+            "`unpublish` a cluster volume (for the node `subject`), or by a node to `mount` or "
+            "`unmount` it there; `message`: why it didn't",
+        ),
+        Kind(
+            "task.unbound",
+            "task service slot",
+            "an update interrupted the wait for a task's health check: the task is running, but "
+            "not in its service's DNS records and load balancer",
+        ),
+        Kind(
+            "task.awaits",
+            "task service slot volumes",
+            "a task that is being prepared waits for these cluster volumes; empty: the wait is "
+            "over",
+        ),
+        Kind(
+            "task.data",
+            "task service slot volumes folders unnamed",
+            "a container is created that uses data of its node, which a task on another node "
+            "doesn't have: named volumes of the local driver, folders (bind mounts that it may "
+            "write to), and the targets of volumes without a name",
+        ),
+        Kind(
+            "volume.existing", "volume", "the node has data of this volume from before the scenario"
+        ),
+        Kind("node.join", "result message", "this machine gave up joining: `refused`, and why"),
+        Kind(
+            "node.certificate",
+            "action message",
+            "this node's certificate can no longer be used: `expired`",
+        ),
+        Kind(
+            "node.renewed",
+            "role",
+            "this node has begun to use a new certificate, which states this role",
+        ),
+        Kind(
+            "node.failed",
+            "message",
+            "the engine runs, but can't read the swarm's files; the node takes no part until it "
+            "has left and joined again",
+        ),
+        Kind("node.locked", "message", "this manager needs the unlock key"),
+        Kind(
+            "ca.rotation",
+            "left",
+            "the root CA is being rotated; `left` nodes still have a certificate of the old one",
+        ),
+        Kind("ca.signer", "message", "an external CA issued no certificate, and why"),
+        Kind("ca.waits", "message", "no CA can sign now; requests are tried again after 10 s"),
+        Kind("ca.refused", "source message", "a machine asked to join without a valid token"),
+        Kind(
+            "net.malformed",
+            "source message",
+            "bytes arrived that are no message; they were dropped. In a simulated run that is a "
+            "bug in simswarm, and ends the run",
+        ),
+        Kind(
+            "net.refused",
+            "source message",
+            "a message arrived that its sender may not send; it was dropped",
+        ),
+    ),
+    "containers": (
+        Kind(
+            "engine.container",
+            "task service slot image action exit_code healthy listening digest",
+            "create, start, die, stop, kill, remove; `exit_code` with die; `healthy` with start: "
+            "null without a health check, false until its first success; `listening` with start: "
+            "false; `digest` with start, only if the name pins none and the image isn't the first "
+            "of its tag",
+        ),
+        Kind(
+            "engine.network",
+            "network id action",
+            "create, destroy: the node's own copy of a network of the swarm",
+        ),
+        Kind(
+            "engine.health",
+            "task service slot image healthy",
+            "a container became healthy or unhealthy",
+        ),
+        Kind(
+            "engine.listen",
+            "task service slot image listening",
+            "a running container began to accept connections, or ceased to after SIGTERM",
+        ),
+    ),
+    "faults": (
+        Kind(
+            "network.partition",
+            "targets groups fault only",
+            "nodes of different groups (each a text, `m1,w1`) can't reach each other; `fault` "
+            "names the partition. `only` lists the affected kinds of traffic, and is absent if all"
+            " are affected",
+        ),
+        Kind(
+            "network.link",
+            "targets sources fault oneway latency jitter loss duplicate reorder bandwidth burst "
+            "hold mtu drop only",
+            "the links from sources to targets (nodes, racks or switches) change; probabilities in"
+            " parts per million. The fields from `burst` on are present only if set",
+        ),
+        Kind(
+            "network.heal",
+            "targets fault groups",
+            "a fault ends; all of them (of these nodes, or between these `groups`) where `fault` "
+            "is null",
+        ),
+        Kind(
+            "network.reset",
+            "targets half_open count",
+            "`count` connections between two nodes are reset; with `half_open`, only the second "
+            "node notices at once",
+        ),
+        Kind(
+            "network.routes",
+            "groups",
+            "the topology has no route left between these groups of nodes; empty when all are "
+            "connected again",
+        ),
+        Kind("switch.crash", "targets", "a switch, or that of a rack, loses power"),
+        Kind("switch.restart", "targets", "a switch is back"),
+        Kind(
+            "process.crash",
+            "targets lose reason containers",
+            "a node stopped at once; `reason` where it halted itself; `containers` where only "
+            "dockerd died and they run on",
+        ),
+        Kind("process.boot", "targets boot", "a node boots for the first time"),
+        Kind("process.restart", "targets boot", "it boots again; `boot` counts"),
+        Kind(
+            "process.power",
+            "targets on takes due",
+            "a machine is switched on (at `due` by the timeline; a live record is a little later),"
+            " and `process.restart` follows after `takes` (on a real host: when the node is up, "
+            "which `takes` only estimates); not `on`: it loses power before that",
+        ),
+        Kind("process.pause", "targets", "the process is paused"),
+        Kind("process.resume", "targets", "it continues"),
+        Kind(
+            "process.slow",
+            "targets service_time",
+            "each of its steps takes `service_time` from now on",
+        ),
+        Kind(
+            "process.late",
+            "targets lateness",
+            "its timers fire late by `lateness` from now on; empty: on time",
+        ),
+        Kind(
+            "disk.fault",
+            "targets slow full error failing slower corrupt",
+            "the new state of its disk, or (`corrupt`) a durable record was damaged. Only fields "
+            "that were set are present",
+        ),
+        Kind(
+            "clock.fault",
+            "targets skew drift jump",
+            "its clocks are moved; `drift` in parts per billion",
+        ),
+    ),
+    "messages": (
+        Kind(
+            "net.sent",
+            "source target message size why id summary",
+            "A frame was given to the network",
+            is_full_only=True,
+        ),
+        Kind(
+            "net.delivered",
+            "source target message size why id summary",
+            "A frame arrived",
+            is_full_only=True,
+        ),
+        Kind(
+            "net.dropped",
+            "source target message size why id summary",
+            "A frame was lost, and why",
+            is_full_only=True,
+        ),
+    ),
+    "scenario": (
+        Kind(
+            "swarm.up",
+            "leader term",
+            "every node has joined and is ready; t = 0, unless `swarm.converged` follows",
+        ),
+        Kind(
+            "swarm.converged",
+            "leader tasks jobs",
+            "t = 0 with `begin: converged`; `tasks` has `SERVICE=COUNT` for each service, `jobs` "
+            "the names of the jobs",
+        ),
+        Kind(
+            "patch.step",
+            "event step down availability message",
+            "a `patch` at this node: `drain`, `shutdown` (`down` in seconds), `off`, `back` (with "
+            "its `availability`), `done`; `skipped` or `stopped` (with a `message`); without a "
+            "node, `complete`",
+        ),
+        Kind(
+            "call",
+            "client event method target result error duration",
+            "a client's request ended or timed out: the history of what was asked and answered; "
+            "`duration` in seconds, `error` null where it succeeded",
+        ),
+        Kind(
+            "client.answer",
+            "client request output",
+            "In hunts of Raft alone: a member has answered a client's read or write",
+            is_full_only=True,
+        ),
+        Kind(
+            "event",
+            "id action targets text remark undone",
+            "an event of the scenario fired (`remark` where it had less effect than asked), or was"
+            " taken back after its `for` (`undone` is true)",
+        ),
+        Kind("expect", "name verdict message", "an expectation was decided"),
+        Kind("invariant", "name verdict message", "an invariant was found broken"),
+    ),
+    "live": (
+        Kind(
+            "live.slow_step", "input duration", "a step took more than 50 ms; `duration` in seconds"
+        ),
+        Kind(
+            "live.waited",
+            "what duration",
+            "a node had to wait for a file descriptor, or more than 1 s for its disk; `duration` "
+            "in seconds",
+        ),
+        Kind(
+            "live.round_trips",
+            "target seconds lost",
+            "before t = 0, this host has pinged another 20 times, without the scenario's "
+            "`network`: the time of each answer, and the number without one. There is one record "
+            "for each pair of machines, and for each machine with several hosts",
+        ),
+        Kind(
+            "live.nothing_lost",
+            "reason",
+            "this node's crash kept its unsynced writes, because its host has no loop device",
+        ),
+        Kind(
+            "live.host_fault",
+            "text",
+            "a fault of the machine itself, when it first occurs "
+            "([live](how-to/live.md#when-the-machine-fails))",
+        ),
+    ),
+    "traffic": (
+        Kind(
+            "traffic.state",
+            "flow service state message cause caller callee failed duration age",
+            "an outage of a flow begins or reaches another pair of `caller` and `callee` "
+            "(`failing`, with the error as `message`), or none has failed for 5 s (`ok`, with the "
+            "number of failures and their span in seconds). `age`: the seconds since that really "
+            "happened",
+        ),
+        Kind(
+            "traffic.balancer",
+            "flow action",
+            "the flow's load balancer took this node out (`drop`) or back (`restore`)",
+        ),
+        Kind(
+            "request.failed",
+            "request flow service via name balancer address target age error cause caller callee "
+            "duration attempts",
+            "a request that entered at this node has failed, `duration` seconds after it was sent;"
+            " `request` is its number. The route of its last attempt: the DNS `name`, the key of "
+            "the load `balancer`, the task's `address` and its node, and the `age` of a kept "
+            "connection in seconds. The failure began between the services `caller` (null: the "
+            "client) and `callee`",
+        ),
+        Kind(
+            "request.served",
+            "request flow service via name balancer address target age error duration attempts",
+            "only while `explain` repeats a run: the explained request has succeeded. The fields "
+            "are those of `request.failed`",
+        ),
+        Kind(
+            "request.call",
+            "request depth caller callee name balancer address target age error answerer cause "
+            "sent duration",
+            "only while `explain` repeats a run: an attempt of the explained request (`depth` 0), "
+            "or a call that it caused. `answerer` is the task that responded; `sent` and "
+            "`duration` are in seconds",
+        ),
+        Kind(
+            "application.needs",
+            "task service slot image name effect error",
+            "`name` didn't answer a container that needs it, which will `exit`, or fails a health "
+            "check (`unhealthy`)",
+        ),
+        Kind(
+            "connection.broken",
+            "service address target cause",
+            "a client found its kept connection through this node broken",
+        ),
+    ),
+    "gossip": (
+        Kind(
+            "gossip.member",
+            "subject from to incarnation",
+            "this node's view of another one changes: `alive`, `suspect`, `dead` or `left`",
+        ),
+        Kind(
+            "gossip.keys",
+            "primary installed",
+            "this node has followed a rotation of the gossip keys, which are named by their "
+            "Lamport times",
+        ),
+        Kind(
+            "gossip.unreadable",
+            "source key",
+            "this node lacks the key of a message; recorded once, until it can read that source "
+            "again",
+        ),
+        Kind(
+            "overlay.network",
+            "network action",
+            "this node joins (`join`) or leaves (`leave`) a network",
+        ),
+        Kind(
+            "overlay.record",
+            "network service task address action name",
+            "this node adds, disables or removes a task in its tables of names and load balancers",
+        ),
+    ),
+}
+"""All kinds, grouped as in the documentation."""
+
+FIELDS: Mapping[str, tuple[str, ...]] = {
+    kind.name: tuple(kind.fields.split()) for group in SCHEMA.values() for kind in group
+}
+"""The fields of each kind."""
+ALL_FIELDS = frozenset(name for names in FIELDS.values() for name in names)
+FULL_ONLY = frozenset(kind.name for group in SCHEMA.values() for kind in group if kind.is_full_only)
+"""Kinds that only a full trace contains: one or more for every message or log entry."""
+COMMITTED_KINDS = frozenset(kind.name for kind in SCHEMA["committed"])
+"""Kinds recorded when a log entry is applied; their last field is the entry's `index`."""
+
+
+class TraceSchemaError(LookupError):
+    """Code wrote or read an undeclared kind or field.
+
+    This is a programming error. It is not a `SimswarmError`, so that no handler mistakes it for a
+    refused request.
+    """
+
+
+@lru_cache(maxsize=1024)
+def check_fields(kind: str, names: tuple[str, ...]) -> tuple[str, ...]:
+    """Check that a kind is declared with these fields.
+
+    The cache makes a repeated check one lookup, without a Python call.
+
+    Returns:
+        The names, as a tuple that records share to save memory.
+
+    Raises:
+        TraceSchemaError: the kind or a field is not declared.
+    """
+    if kind not in FIELDS:
+        raise TraceSchemaError(f"unknown trace kind {kind!r}{_suggest(kind, FIELDS)}")
+    for name in names:
+        if name not in FIELDS[kind]:
+            raise TraceSchemaError(_describe_field(kind, name) + _suggest(name, FIELDS[kind]))
+    return names
+
+
+def explain_invalid_read(kind: str, name: str, *, has_default: bool) -> str:
+    """Return the error message for reading an undeclared field from a record of this kind."""
+    if name in ("t", "node", "kind"):
+        return f"{name!r} is an attribute of a trace record, not a field; use record.{name}"
+    if name in ALL_FIELDS:
+        hint = f"to read records of several kinds, pass a default: get({name!r}, None)"
+        return f"{_describe_field(kind, name)}; {hint}{_suggest(name, FIELDS[kind])}"
+    if has_default:
+        return f"no trace kind has a field {name!r}{_suggest(name, ALL_FIELDS)}"
+    hint = _suggest(name, FIELDS[kind]) or _suggest(name, ALL_FIELDS)
+    return _describe_field(kind, name) + hint
+
+
+def match_kinds(pattern: str) -> frozenset[str]:
+    """Return the kinds that match a user's pattern, such as `task.*`.
+
+    Raises:
+        InvalidSpec: no kind matches.
+    """
+    if matches := frozenset(kind for kind in FIELDS if fnmatchcase(kind, pattern)):
+        return matches
+    families = sorted({kind.split(".")[0] + ".*" if "." in kind else kind for kind in FIELDS})
+    hint = _suggest(pattern, [*FIELDS, *families]) or f"; the kinds are {', '.join(families)}"
+    raise InvalidSpec(f"no trace kind matches {pattern!r}{hint}")
+
+
+def _describe_field(kind: str, name: str) -> str:
+    declared = ", ".join(FIELDS[kind]) or "none"
+    return f"trace kind {kind!r} has no field {name!r} (its fields: {declared})"
+
+
+def _suggest(name: str, known: Iterable[str]) -> str:
+    closest = get_close_matches(name, sorted(known), n=1)
+    return f"; did you mean {closest[0]!r}?" if closest else ""
