@@ -13,7 +13,7 @@ from simswarm.hunt.swarm.moments import aimed_faults
 from simswarm.hunt.swarm.operating import CALM, WINDOW, draw_scenario
 from simswarm.hunt.swarm.services import FEATURES
 from simswarm.hunt.swarm.settings import ENGINES, HEARTBEATS, LONG_TIMERS
-from simswarm.hunt.swarm.target import OWN, PROFILES, Swarm
+from simswarm.hunt.swarm.target import HAND_WRITTEN_PERIOD, PROFILES, Swarm
 from simswarm.runner.faults.dice import Dice
 from simswarm.scenario.loading.load import load_data, load_scenario
 from simswarm.scenario.loading.write import as_file, lock
@@ -94,15 +94,16 @@ def test_a_search_reaches_every_state_without_an_alarm():
 
 def test_most_hunts_in_the_control_plane_draw_the_same_services_for_the_same_seed():
     hunted, again = control_plane(), control_plane()
-    names = [hunted.scenario(seed).name for seed in range(1, OWN + 1)]
-    assert names == [*(f"unusual-{seed}" for seed in range(1, OWN)), "control-plane"]
+    names = [hunted.scenario(seed).name for seed in range(1, HAND_WRITTEN_PERIOD + 2)]
+    generated = [f"unusual-{seed}" for seed in range(2, HAND_WRITTEN_PERIOD + 1)]
+    assert names == ["control-plane", *generated, "control-plane"]
     assert hunted.scenario(3) == again.scenario(3) != hunted.scenario(4)
 
 
 @pytest.mark.slow
 def test_a_planted_bug_is_found_among_drawn_services_and_shown_again_by_its_file():
     hunted = control_plane(**{"x-mutant": "O44"})
-    seeds = (seed for seed in range(1, 60) if seed % OWN)
+    seeds = (seed for seed in range(1, 60) if seed % HAND_WRITTEN_PERIOD != 1)
     seed = next(seed for seed, outcome in hunted.outcomes(seeds) if outcome.violated)
     caught = hunted.counterexample(seed)
     assert "x-mutant: O44" in caught.text

@@ -129,7 +129,7 @@ def _restart(dice: Dice, service: DrawnService) -> str:
 def _update_settings(dice: Dice, service: DrawnService) -> str:
     return dice.choice(
         ("--update-parallelism 2", "--update-delay 1s", "--update-order start-first",
-         "--update-monitor 3s", "--update-max-failure-ratio 0.4")
+         "--update-monitor 3s", "--update-max-failure-ratio 0.5")
     )  # fmt: skip
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from simswarm.hunt.swarm.services import CONFIGS, SECRETS, Data, DrawnService
+from simswarm.hunt.swarm.services import CONFIGS, FAILURE_RATIOS, SECRETS, Data, DrawnService
 from simswarm.runner.faults.dice import Dice
 
 Events = list[tuple[int, Data]]
@@ -48,7 +48,7 @@ def _fail_during_update(dice: Dice, service: DrawnService, nodes: Sequence[str])
     service.deploy["update_config"] = {
         "parallelism": dice.choice((0, 2)),
         "monitor": "12s",
-        "max_failure_ratio": dice.choice((0.3, 0.6)),
+        "max_failure_ratio": dice.choice(FAILURE_RATIOS),
         "failure_action": dice.choice(("pause", "rollback")),
     }
     slots = dice.sample((1, 2, 3, 4), dice.number(1, 3))

@@ -50,6 +50,8 @@ SECRETS = ("key", "spare")
 CONFIGS = ("tuning", "other")
 VOLUMES = ("data", "cache")
 NETWORKS = ("front", "back")
+FAILURE_RATIOS = (0.25, 0.5)
+"""The share of failed tasks can equal these limits exactly, which tells `<` from `<=`."""
 
 
 @dataclass
@@ -116,10 +118,13 @@ def _max_replicas(dice: Dice, service: DrawnService) -> None:
 
 
 def _resources(dice: Dice, service: DrawnService) -> None:
-    """Reserve more resources than the nodes may have, so that some tasks stay pending."""
+    """Reserve more resources than the nodes may have, so that some tasks stay pending.
+
+    Two tasks with 1.5 CPUs, 2G of memory or one GPU fill a node exactly.
+    """
     gpu = {"discrete_resource_spec": {"kind": "gpu", "value": 1}}
     reserved: Sequence[tuple[Data, int]] = (
-        *(({"cpus": "2"}, 2), ({"memory": "3G"}, 2), ({"cpus": "0.5", "memory": "1500M"}, 1)),
+        *(({"cpus": "2"}, 2), ({"memory": "3G"}, 2), ({"cpus": "0.5", "memory": "2G"}, 1)),
         *(({"cpus": "1.5", "memory": "500M"}, 1), ({"generic_resources": [gpu]}, 1)),
     )
     service.deploy["resources"] = {"reservations": dice.weighted(reserved)}
@@ -156,7 +161,7 @@ def _updates(dice: Dice, service: DrawnService) -> None:
         if key == "update_config" and dice.one_in(3):
             config["failure_action"] = "rollback"
         if dice.one_in(3):
-            config["max_failure_ratio"] = dice.choice((0.3, 0.6))
+            config["max_failure_ratio"] = dice.choice(FAILURE_RATIOS)
 
 
 def _ports(dice: Dice, service: DrawnService) -> None:

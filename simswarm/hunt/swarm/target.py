@@ -102,8 +102,9 @@ def faults(
     return draw_faults(scenario, nemesis, entropy, leader=True)
 
 
-OWN = 16
-"""One of this number of hunts uses the file's own services, if services are to be generated."""
+HAND_WRITTEN_PERIOD = 16
+"""If services are generated, seeds 1, 17, 33, … still use the file's own services and events. The
+hand-written scenario comes first because it finds more bugs than any single generated scenario."""
 MOST_FAULTS = 4
 """The maximum number of faults at random times in a scenario with generated services."""
 
@@ -151,7 +152,7 @@ class Swarm:
     def scenario(self, seed: int) -> Scenario:
         """Return the scenario of a seed, with its random commands and faults."""
         scenario = _scenario(self.text)
-        if scenario.x_services and seed % OWN:
+        if scenario.x_services and seed % HAND_WRITTEN_PERIOD != 1:
             return self._with_drawn_services(seed, scenario.x_mutant)
         changes = {"seed": seed, "sweep": None, "x_outcome": "checked"}
         named = expand(scenario.model_copy(update=changes), seed)

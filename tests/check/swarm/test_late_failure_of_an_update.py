@@ -1,15 +1,18 @@
 """An update ignores a failure that is older than `monitor` when its last slot is done."""
 
+from pathlib import Path
+
 import pytest
 
 from simswarm.hunt.swarm.failures import run_scenario
-from tools.benchmarks.catalogues import CONTROLS
+from simswarm.scenario.loading.load import load_scenario
+
+SCENARIO = Path(__file__).parents[2] / "data" / "late-update-failure.yaml"
 
 
 @pytest.mark.slow
 def test_a_start_first_update_may_complete_beside_an_old_task():
-    target = CONTROLS["control-plane"].control["control-plane"]
-    outcome = run_scenario(target.scenario(55002478))
+    outcome = run_scenario(load_scenario(SCENARIO))
     assert outcome.failures == ()
     records = [one for one in outcome.run.trace if one.get("service", None) == "s9"]
     completed = next(one.t for one in records if one.get("to", None) == "completed")
