@@ -6,7 +6,7 @@ Scenarios with `x-outcome: checked` have these checks, and so has every hunt of 
 defines a check, `checks` lists all and runs the settling phase, `quirks` names the exceptions that
 Docker needs, and `disturbances` tells when nothing is wrong. The checks are in:
 
-    network      gossip groups, tables, requests, keys
+    network      gossip groups, tables, requests
     operations   updates, jobs, drains, rotations and changes of roles end
     answers      managers answer requests truly
     causes       failures have causes; nodes and managers agree

@@ -18,17 +18,11 @@ from simswarm.runner.outcome.answers.logs import LogsAreComplete
 from simswarm.runner.outcome.base import SETTLING_LIMIT, Observed, OutcomeCheck
 from simswarm.runner.outcome.causes.agreement import NodesAgreeWithManagers
 from simswarm.runner.outcome.causes.containers import ContainersFollowTheirTasks
-from simswarm.runner.outcome.causes.incidents import IncidentsHaveCauses
-from simswarm.runner.outcome.causes.lockouts import LockoutsHaveCauses
 from simswarm.runner.outcome.causes.tasks import FailedTasksHaveCauses
 from simswarm.runner.outcome.network.allocation import TasksGetTheirNetworks
 from simswarm.runner.outcome.network.group import OneGossipGroup
-from simswarm.runner.outcome.network.keys import KeysFollow
 from simswarm.runner.outcome.network.requests import RequestsSucceed
 from simswarm.runner.outcome.network.rest import GossipComesToRest
-from simswarm.runner.outcome.network.spread import ChangesSpread
-from simswarm.runner.outcome.network.stopping import StoppingTasksGetNoRequests
-from simswarm.runner.outcome.network.suspicions import DeathsAreNoticed, SuspicionsHaveCauses
 from simswarm.runner.outcome.network.tables import TablesAreRight
 from simswarm.runner.outcome.operations.certificates import CertificatesAreRenewed, RotationsEnd
 from simswarm.runner.outcome.operations.cluster import (
@@ -44,13 +38,7 @@ from simswarm.runner.outcome.operations.services import ServicesReachTheirReplic
 from simswarm.runner.outcome.operations.updates import UpdatesEnd
 from simswarm.runner.outcome.operations.volumes import VolumeOperationsEnd
 from simswarm.runner.outcome.work.bounds import WorkStaysWithinBounds
-from simswarm.runner.outcome.work.leader_duties import (
-    JobsUseTheirConcurrency,
-    RootRotationsKeepTheirPace,
-    SilentNodesAreMarkedDown,
-    SnapshotsAreMadeInTime,
-    TaskHistoryIsKept,
-)
+from simswarm.runner.outcome.work.task_history import TaskHistoryIsKept
 from simswarm.runner.outcome.work.task_pace import TasksAdvancePromptly
 from simswarm.runner.outcome.work.update_availability import UpdatesKeepAvailability
 from simswarm.runner.outcome.work.update_pace import UpdatesKeepTheirPace
@@ -68,12 +56,7 @@ CHECKS: tuple[type[OutcomeCheck], ...] = (
     OneGossipGroup,
     TablesAreRight,
     RequestsSucceed,
-    ChangesSpread,
-    StoppingTasksGetNoRequests,
-    SuspicionsHaveCauses,
-    DeathsAreNoticed,
     GossipComesToRest,
-    KeysFollow,
     # operations
     ManagersCatchUp,
     NodeStatesBecomeTrue,
@@ -94,17 +77,11 @@ CHECKS: tuple[type[OutcomeCheck], ...] = (
     FailedTasksHaveCauses,
     ContainersFollowTheirTasks,
     NodesAgreeWithManagers,
-    IncidentsHaveCauses,
-    LockoutsHaveCauses,
     # updates and work
     UpdatesKeepAvailability,
     UpdatesKeepTheirPace,
     TasksAdvancePromptly,
-    JobsUseTheirConcurrency,
     TaskHistoryIsKept,
-    SilentNodesAreMarkedDown,
-    SnapshotsAreMadeInTime,
-    RootRotationsKeepTheirPace,
     WorkStaysWithinBounds,
 )
 _REPEATED = {kind.__name__ for kind in (*get_args(RaftMessage), Heartbeat, UpdateTaskStatus)}

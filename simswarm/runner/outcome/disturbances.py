@@ -7,7 +7,7 @@ The aftermath of a network fault lasts until the messages that it has delayed ha
 least as long as the fault itself, because retries double their waits. A swarm on a slow or lossy
 network, or with wrong clocks, is never calm.
 
-Not here: the much longer time in which a fault may explain an incident (`causes/calm.py`).
+Not here: the much longer time in which a fault may explain a difference (`causes/calm.py`).
 """
 
 from __future__ import annotations
@@ -26,8 +26,7 @@ from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
 from simswarm.swarm.model.defaults import SEND_TIMEOUT
 from simswarm.swarm.node import Node
 from simswarm.swarm.wire import codec
-from simswarm.swarm.wire.dispatcher import Heartbeat, HeartbeatReply, OpenSession
-from simswarm.swarm.wire.forward import ToLeader
+from simswarm.swarm.wire.dispatcher import HeartbeatReply
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.machine.engine import RESTORE_GRACE
 from simswarm.worlds.sim.network.profiles import lan, perfect
@@ -35,10 +34,8 @@ from simswarm.worlds.sim.world import World
 
 SWARM = ""
 """In place of a node's name: all nodes."""
-_HEARTBEAT, _OPEN, _FORWARDED, _REPLY = _TAGS = codec.tags(
-    Heartbeat, OpenSession, ToLeader, HeartbeatReply
-)
 _LEAVING_ACTIONS = select_verbs(lambda action: "departures" in action.involves)
+(_HEARTBEAT_REPLY,) = codec.tags(HeartbeatReply)
 _LEAVING_COMMANDS = ("swarm leave", "--force-new-cluster")
 _DISK_FAULTS = ("slow", "full", "error", "failing")
 
@@ -74,8 +71,6 @@ class Disturbances:
         self._interrupted: set[str] = set()
         """Nodes that crashed while they registered. Unlike in Docker, the answer may reach their
         next process, whose session is then replaced just after its first heartbeat."""
-        self.heard: dict[str, Instant] = {}
-        """Node id → the last time at which the leader got its heartbeat or registration."""
         self.is_forced_cluster = False
         """True after `--force-new-cluster`, which undoes committed changes."""
 
@@ -109,23 +104,16 @@ class Disturbances:
             self._interrupted.add(host.name)
 
     def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
-        """Note transfers of leadership, heartbeats and their answers."""
+        """Note transfers of leadership, and responses to heartbeats."""
         manager = host.node.lifecycle.manager if isinstance(host.node, Node) else None
         if manager is not None and manager.replica.consensus.raw.raft.transferee:
             self._elected = self._now() + self._tick  # writes may wait until its next tick
-        if type(given) is not Deliver or (tag := codec.tag_of(given.frame)) not in _TAGS:
+        if type(given) is not Deliver or codec.tag_of(given.frame) != _HEARTBEAT_REPLY:
             return
-        if tag == _REPLY:
-            if host.name in self._interrupted:
-                self._interrupted.remove(host.name)
-            elif host.name in self._sessions:
-                self._sessions[host.name] = self._sessions[host.name][0], self._now()
-            return
-        sender, message = given.identity, codec.decode(given.frame)
-        if type(message) is ToLeader:
-            sender, tag = message.identity, codec.tag_of(message.frame)
-        if tag in (_HEARTBEAT, _OPEN) and host.name == self._truth.leader:
-            self.heard[sender.node_id] = self._now()
+        if host.name in self._interrupted:
+            self._interrupted.remove(host.name)
+        elif host.name in self._sessions:
+            self._sessions[host.name] = self._sessions[host.name][0], self._now()
 
     def on_record(self, record: TraceRecord) -> None:
         """Follow faults, elections and sessions."""

@@ -35,12 +35,6 @@ class Quirk(Enum):
         "and can't gossip until the next rotation.",
         "libnetwork agent.go (handleKeyChange); moby/swarmkit#1954",
     )
-    SYNC_ENABLES_A_TASK = (
-        "A node that learns by a full sync that a task is disabled takes it for a new one, and "
-        "sends it requests until it has ended.",
-        "libnetwork networkdb/cluster.go (bulkSyncNode), agent.go (handleEpTableEvent); fixed in "
-        "Engine 25.0.13 and 29.0",
-    )
     UNBOUND_TASK = (
         "A task that is updated while it waits for its health check never gets names or requests.",
         "moby daemon/cluster/executor/container/controller.go (Start); moby/moby#35508",

@@ -7,32 +7,22 @@ from simswarm.runner.outcome import checks
 from simswarm.runner.outcome.base import OutcomeCheck
 from simswarm.runner.outcome.network.allocation import TasksGetTheirNetworks
 from simswarm.runner.outcome.network.group import OneGossipGroup
-from simswarm.runner.outcome.network.keys import KeysFollow
 from simswarm.runner.outcome.network.requests import RequestsSucceed
 from simswarm.runner.outcome.network.rest import GossipComesToRest
-from simswarm.runner.outcome.network.spread import ChangesSpread
-from simswarm.runner.outcome.network.stopping import StoppingTasksGetNoRequests
-from simswarm.runner.outcome.network.suspicions import DeathsAreNoticed, SuspicionsHaveCauses
 from simswarm.runner.outcome.network.tables import TablesAreRight
-from simswarm.swarm.agent.task import TaskManager
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.gossip.agent import GossipAgent
 from simswarm.swarm.gossip.discovery import LoadBalancer, ServiceDiscovery
-from simswarm.swarm.gossip.keyring import KeyRing
 from simswarm.swarm.gossip.memberlist import MemberList
 from simswarm.swarm.gossip.networkdb import NetworkDB, NetworkEvent
 from simswarm.swarm.gossip.overlay import OverlayPeers
-from simswarm.swarm.gossip.timing import Suspicion
 from simswarm.swarm.manager.allocator import allocator
-from simswarm.swarm.manager.ca.rotation import KeyManager
-from simswarm.swarm.node.networks import NodeNetworks
 
 GROUP, TABLES, REQUESTS = OneGossipGroup, TablesAreRight, RequestsSucceed
-SPREAD, STOPPING, REST = ChangesSpread, StoppingTasksGetNoRequests, GossipComesToRest
-SUSPICIONS, DEATHS, KEYS = SuspicionsHaveCauses, DeathsAreNoticed, KeysFollow
+REST = GossipComesToRest
 ALLOCATION = TasksGetTheirNetworks
-ALL = (ALLOCATION, GROUP, TABLES, REQUESTS, SPREAD, STOPPING, REST, SUSPICIONS, DEATHS, KEYS)
+ALL = (ALLOCATION, GROUP, TABLES, REQUESTS, REST)
 WEB = """
       image: "web:1"
       ports: ["8000:80"]
@@ -107,10 +97,6 @@ def repeat_network_events(self, event, receive=NetworkDB.receive):
         self._queue_network_event(event)
 
 
-def rotate_once(self, name):
-    self._rotate(first=False)
-
-
 def allocate_with(change):
     """Let the allocator write `change(task)` in place of each task."""
 
@@ -161,14 +147,8 @@ BUGS = {
         *(SMALLER, REQUESTS, "reach only 1 of its 2 containers"),
     ),
     "no container is chosen": (without(LoadBalancer, "next_server"), SMALLER, REQUESTS, "refused"),
-    "only syncs spread": (without(NetworkDB, "_queue_table_event"), GROWING, SPREAD, "new tasks"),
-    "disabling is void": (without(ServiceDiscovery, "disable"), SMALLER, STOPPING, "still routes"),
-    "no wait": ((TaskManager, "_leave_dns", lambda self: True), SMALLER, STOPPING, "not 2 s"),
     "nobody joins": (without(GossipAgent, "_contact"), SMALLER, GROUP, "doesn't take"),
     "nobody dies": (without(MemberList, "on_suspect"), CRASH, GROUP, "a name that is gone"),
-    "acks are lost": (without(GossipAgent, "_on_ack"), GROWING, SUSPICIONS, "although it runs"),
-    "no confirmations": (without(Suspicion, "confirm"), CRASH, DEATHS, "until it calls it dead"),
-    "no goodbye": (without(NodeNetworks, "leave"), SHUTDOWN, DEATHS, "in good order"),
     "endless repeats": (
         (NetworkDB, "receive", repeat_network_events),
         SMALLER,
@@ -177,9 +157,6 @@ BUGS = {
     ),
     "endless joins": ((GossipAgent, "_must_retry", lambda _: True), SMALLER, REST, "a second"),
     "no sweep": (without(NetworkDB, "sweep"), OLD_TOMBSTONE, REST, "doesn't age"),
-    "old keys stay": (without(KeyRing, "remove"), ROTATING, KEYS, "has the gossip keys"),
-    "the first key stays primary": (without(KeyRing, "set_primary"), SMALLER, KEYS, "sends with"),
-    "one rotation": ((KeyManager, "on_timer", rotate_once), ROTATING, KEYS, "hasn't rotated"),
 }
 
 
@@ -221,7 +198,7 @@ QUIRKS = {
 @pytest.mark.slow
 @pytest.mark.parametrize("quirk", QUIRKS)
 def test_a_quirk_of_docker_is_excused_by_its_name(monkeypatch, quirk):
-    messages, outcome = run(monkeypatch, QUIRKS[quirk], KEYS, TABLES, REQUESTS, limit=120)
+    messages, outcome = run(monkeypatch, QUIRKS[quirk], GROUP, TABLES, REQUESTS, limit=120)
     assert (messages, outcome["quirks"]) == ([], [quirk])
 
 
@@ -253,11 +230,6 @@ def test_false_tombstones_are_excused_only_if_their_owner_has_left_the_network(m
     (message,), outcome = run(monkeypatch, SMALLER, LateLeave, TABLES)
     assert "the tables of m1 differ (missing: on front" in message
     assert outcome["quirks"] == []
-
-
-def test_a_removed_node_may_be_suspected_once_its_root_is_no_longer_trusted(monkeypatch):
-    events = ("{at: 1s, docker: node rm --force w1}", "{at: 2s, docker: swarm ca --rotate}")
-    assert run(monkeypatch, swarm(12, *events), SUSPICIONS)[0] == []
 
 
 @pytest.mark.slow

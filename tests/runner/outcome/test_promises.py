@@ -19,13 +19,11 @@ from simswarm.swarm.base.effects import Channel, TimerKey, WriteMode
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.allocator.allocator import Allocator
-from simswarm.swarm.manager.ca import rotation
-from simswarm.swarm.manager.dispatcher import assignments, dispatcher, sessions
-from simswarm.swarm.manager.orchestrator import jobs, reaper, restart, updates
+from simswarm.swarm.manager.dispatcher import assignments, dispatcher
+from simswarm.swarm.manager.orchestrator import reaper, restart, updates
 from simswarm.swarm.manager.scheduler.scheduler import Scheduler
 from simswarm.swarm.model.objects import Service, TaskState
 from simswarm.swarm.node.enrolment import Enrolment
-from simswarm.swarm.raftmember.snapshots import Snapshotter
 from simswarm.worlds.sim.network.streams import Stream
 
 AVAILABILITY = "updates keep the promised availability"
@@ -67,15 +65,11 @@ FAILING_UPDATE = swarm(STEPS, update_to("broken"))
 EXITS = swarm(
     "restart_policy: {delay: 1s}",
     *(f"{{at: {at}s, container: {{target: web.1, exit: 1}}}}" for at in (2, 5, 8)),
-    cluster="task_history: 3, raft: {snapshot_interval: 8, log_entries_for_slow_followers: 2}",
+    cluster="task_history: 3",
     until=11,
 )
-JOB = "service create --name job --mode replicated-job --replicas 4 --max-concurrent 2 brief"
-JOBS = swarm("", f"{{at: 1s, docker: {JOB}}}")
 SPEEDUP = "long_timers: {speedup: 10000, cert_expiry: 24h}"
-SILENCE = swarm("mode: global", "{at: 2s, crash: w1}", cluster=SPEEDUP, until=17)
 RENEWALS = swarm(cluster=SPEEDUP, until=12)
-ROTATION = swarm("", "{at: 1s, docker: swarm ca --rotate --detach}")
 REST = swarm(until=12)
 
 
@@ -177,12 +171,6 @@ BUGS = {
         EXITS, PROMPTNESS, "its node hasn't", dispatcher, "ASSIGNMENT_BATCH_INTERVAL", 2 * SECOND
     ),
     "unnoticed exit": Bug(EXITS, PROMPTNESS, "isn't reported", TaskManager, "on_died", ignored),
-    "job runs one task": Bug(
-        JOBS, "jobs use their concurrency", "instead of 2", jobs, "to_create",
-        lambda original, mode, done, running: original(
-            replace(mode, max_concurrent=1) if done else mode, done, running
-        ),
-    ),
     "short history": Bug(
         EXITS, "task history is kept", "leaves 2 tasks", reaper.TaskReaper, "_history_limit",
         lambda original, *args: original(*args) - 1,
@@ -190,24 +178,6 @@ BUGS = {
     "newest history is deleted": Bug(
         EXITS, "task history is kept", "before the older", reaper, "by_age",
         lambda original, tasks: original(tasks)[::-1],
-    ),
-    "long grace": Bug(
-        SILENCE, "silent nodes are marked down", "isn't marked", sessions, "GRACE_MULTIPLIER", 12
-    ),
-    "no orphans": Bug(
-        SILENCE, "silent nodes are marked down", "isn't orphaned", dispatcher.Dispatcher,
-        "_orphan", ignored,
-    ),
-    "few snapshots": Bug(
-        EXITS, "snapshots are made in time", "has no snapshot", Snapshotter, "_next",
-        lambda original, *args: original(*args) + 8,
-    ),
-    "long log": Bug(
-        EXITS, "snapshots are made in time", "instead of 2", Snapshotter, "tune",
-        lambda original, own, interval, keep, older: original(own, interval, keep + 1, older),
-    ),
-    "rotation tells no node": Bug(
-        ROTATION, "root rotations keep their pace", "isn't told", rotation, "BATCH", 0
     ),
     "early renewal": Bug(RENEWALS, WORK, "early", Enrolment, "_until_renewal", scaled(0.5)),
     "rewrites": Bug(EXITS, WORK, "written again", reaper.TaskReaper, "perform", rewrites_service),

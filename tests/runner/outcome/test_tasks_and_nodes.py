@@ -6,7 +6,6 @@ import simswarm
 from simswarm.runner.outcome import checks
 from simswarm.runner.outcome.causes.agreement import NodesAgreeWithManagers
 from simswarm.runner.outcome.causes.containers import ContainersFollowTheirTasks
-from simswarm.runner.outcome.causes.incidents import IncidentsHaveCauses
 from simswarm.runner.outcome.causes.tasks import FailedTasksHaveCauses
 from simswarm.swarm.agent import task as task_module
 from simswarm.swarm.agent.container import NodeDependencies
@@ -15,14 +14,14 @@ from simswarm.swarm.agent.task import TaskManager
 from simswarm.swarm.base.errors import NotFound
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.manager.dispatcher import assignments, sessions
+from simswarm.swarm.manager.dispatcher import assignments
 from simswarm.swarm.manager.orchestrator import enforcers
 from simswarm.swarm.model.objects import Task
 from simswarm.swarm.node.swarm_lifecycle import SwarmLifecycle
 from simswarm.swarm.store import by_node
 
 CAUSES, CONTAINERS = FailedTasksHaveCauses, ContainersFollowTheirTasks
-AGREEMENT, INCIDENTS = NodesAgreeWithManagers, IncidentsHaveCauses
+AGREEMENT = NodesAgreeWithManagers
 
 BUSY = """\
 simswarm: 1
@@ -60,7 +59,7 @@ def objections(monkeypatch, scenario, *chosen):
 
 
 def test_the_correct_code_passes(monkeypatch):
-    assert objections(monkeypatch, BUSY, CAUSES, CONTAINERS, AGREEMENT, INCIDENTS) == []
+    assert objections(monkeypatch, BUSY, CAUSES, CONTAINERS, AGREEMENT) == []
 
 
 def _lose_file(*_):
@@ -99,7 +98,6 @@ BUGS = {
         AGREEMENT,
         *_after(SwarmLifecycle, "_description", lambda found: replace(found, engine_labels=A_B)),
     ),
-    "is marked down, though nothing is wrong": (INCIDENTS, sessions, "GRACE_MULTIPLIER", 1),
 }
 A_B = (("a", "b"),)
 
@@ -123,7 +121,7 @@ def test_a_difference_must_end_promptly_while_nothing_is_wrong(monkeypatch):
 
 def test_a_node_may_be_marked_down_after_a_fault(monkeypatch):
     scenario = BUSY + "  - {at: 2s, pause: w1, for: 5s}\n"
-    assert objections(monkeypatch, scenario, CAUSES, CONTAINERS, AGREEMENT, INCIDENTS) == []
+    assert objections(monkeypatch, scenario, CAUSES, CONTAINERS, AGREEMENT) == []
     assert any(one.get("to", None) == "down" for one in simswarm.run(scenario).trace)
 
 

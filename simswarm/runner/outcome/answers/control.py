@@ -1,6 +1,6 @@
 """Compares the answers of the control API with the committed objects.
 
-Not here: answers that leave open whether a request took effect (`causes/incidents.py`).
+Not checked: answers that leave open whether a request took effect.
 """
 
 from __future__ import annotations

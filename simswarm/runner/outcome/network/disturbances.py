@@ -13,8 +13,7 @@ from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.swarm.pki.verify import verify_peer
 from simswarm.worlds.sim.distributions import U32, sampler
-from simswarm.worlds.sim.machine.diskfaults import NO_FAULT
-from simswarm.worlds.sim.network.faults import LinkFault, LinkKind
+from simswarm.worlds.sim.network.faults import LinkFault
 from simswarm.worlds.sim.network.profiles import LinkProfile, Profile
 
 DISTURBANCES = (
@@ -22,7 +21,6 @@ DISTURBANCES = (
     "switch.",
     "process.",
     "clock.",
-    "disk.",
     "gossip.keys",
     "gossip.unreadable",
     "net.refused",
@@ -45,13 +43,10 @@ def share_keys(one: NodeNetworks, other: NodeNetworks) -> bool:
 
 
 class CalmTime:
-    """The time for which links, processes and clocks have let one kind of message work.
+    """The time for which links, processes, clocks, keys and certificates have let gossip work."""
 
-    Gossip also needs matching keys and certificates, and the control plane (`raft`) sound disks.
-    """
-
-    def __init__(self, run: Observed, kind: LinkKind = "gossip") -> None:
-        self._run, self._kind = run, kind
+    def __init__(self, run: Observed) -> None:
+        self._run = run
         self._late: set[str] = set()
         """The nodes whose timers are late."""
         self._profile: Profile | None = None
@@ -65,10 +60,6 @@ class CalmTime:
         if self._profile is not self._run.world.profile:
             self._look()
         return 0 if self._is_disturbed else self._run.world.now - self._since
-
-    def has_lasted(self, time: Duration) -> bool:
-        """True if nothing has been disturbed for this time, or ever."""
-        return self.lasted >= max(1, min(time, self._run.world.now))
 
     def on_record(self, record: TraceRecord) -> None:
         """Follow a record of any kind."""
@@ -101,13 +92,11 @@ class CalmTime:
             if host.service_time > MILLISECOND or abs(second - SECOND) > SECOND // 50:
                 return True
         for source, target in permutations(world.hosts, 2):
-            condition = world.link_condition(source, target, self._kind)
+            condition = world.link_condition(source, target, "gossip")
             delay = min(condition.fault.latency, HARMLESS_DELAY)
             if condition.cut or condition.fault != LinkFault(latency=delay):
                 return True
-        if self._kind == "gossip":
-            return self._keys_differ() or self._trust_differs()
-        return any(host.disk.fault != NO_FAULT for host in world.hosts.values())
+        return self._keys_differ() or self._trust_differs()
 
     def _keys_differ(self) -> bool:
         rings = [tables.gossip.keys for tables in all_tables(self._run).values()]

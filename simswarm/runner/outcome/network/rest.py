@@ -6,7 +6,6 @@ from collections.abc import Iterator, Mapping
 
 from simswarm.runner.outcome.base import Observed, OutcomeCheck
 from simswarm.runner.outcome.network.disturbances import DISTURBANCES, CalmTime, all_tables
-from simswarm.runner.outcome.network.spread import LARGEST_EVENT, is_busy
 from simswarm.swarm.base.effects import Channel, Effect, Input, Send
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import TraceRecord
@@ -21,6 +20,10 @@ BUSY_SECONDS = 3
 TOMBSTONE_LIFE: Duration = 30 * MINUTE
 """Source: libnetwork networkdb (reapEntryInterval)."""
 SWEEP_SLACK: Duration = 12 * SECOND
+LARGEST_EVENT = 1300
+"""The bytes of an event that certainly fits into a packet."""
+LIGHT_LOAD = 3 * LARGEST_EVENT
+"""With more bytes in a node's queue, a change may have to wait for several packets."""
 
 
 class _MessageCounter:
@@ -94,7 +97,7 @@ class GossipComesToRest(OutcomeCheck):
         """Return True if new changes keep a node's queue long. Gossip prefers the messages that
         were sent least often, so old ones may then wait for ever."""
         is_changing = self.clock() - self._last_change.get(node, 0) < SECOND
-        return is_changing and any(is_busy(tables, id) for id in tables.gossip.db.table_queues)
+        return is_changing and any(_is_busy(tables, id) for id in tables.gossip.db.table_queues)
 
     def _traffic(self, tables: Mapping[str, NodeNetworks]) -> str:
         """Describe the messages of the last second, until a second at rest has been seen."""
@@ -145,3 +148,10 @@ def _seeks_others(tables: NodeNetworks) -> bool:
     """True if a node has reason to try every second to join another one."""
     known = tables.gossip.db.nodes
     return len(known) == 1 or any(node.state is NodeState.FAILED for node in known.values())
+
+
+def _is_busy(tables: NodeNetworks, network: str) -> bool:
+    """Return True if a change on a network may have to wait for a node's other messages."""
+    queue = tables.gossip.db.table_queues.get(network)
+    sizes = [] if queue is None else [message.size for message in queue.waiting]
+    return sum(sizes) > LIGHT_LOAD or max(sizes, default=0) > LARGEST_EVENT

@@ -29,10 +29,10 @@ from dataclasses import dataclass, field
 from simswarm.check.invariant import notify
 from simswarm.check.swarm.addresses import display_name
 from simswarm.check.swarm.committed_history import SlotKey, is_desired, slot_of
+from simswarm.check.swarm.orchestration import EPSILON
 from simswarm.check.swarm.tasks import describe
 from simswarm.runner.outcome.base import Observed
 from simswarm.runner.outcome.quirks import Quirk
-from simswarm.runner.outcome.work.leader_duties import heartbeat_range
 from simswarm.runner.outcome.work.timed import REACTION, TimedCheck
 from simswarm.swarm.base import engine
 from simswarm.swarm.base.effects import (
@@ -106,6 +106,8 @@ _UPDATES = codec.tags(
 ACTIVE_SECONDS = 3
 """In so many different seconds a node may work for one cause: at once, after the pause of an
 interrupted task, and after leaving the DNS records. Then the next result follows."""
+SHORTEST_HEARTBEAT: Duration = 100 * MILLISECOND
+"""A shorter period in the swarm's settings isn't used."""
 SHORTEST_TIMER: Duration = 10 * MILLISECOND
 """Only Raft's tick can be set to a shorter period."""
 _AT_REST = codec.tags(
@@ -208,7 +210,7 @@ class WorkStaysWithinBounds(TimedCheck):
                     # news of the reason may reach a node again after it has renewed
                     self._renewals[item.id] -= 2
             case Cluster(), _:
-                least, most = heartbeat_range(item)
+                least, most = _heartbeat_range(item)
                 shortest, longest = self._heartbeats
                 self._heartbeats = min(shortest or least, least), max(longest, most)
                 if isinstance(old, Cluster) and item.unlock_version != old.unlock_version:
@@ -482,3 +484,10 @@ def _has_advanced(item: StoredObject, old: StoredObject) -> bool:
 def _is_reason_to_renew(node: Node, old: Node) -> bool:
     is_told = node.certificate is not None and node.certificate.state is Issuance.ROTATE
     return node.role != old.role or (is_told and node.certificate != old.certificate)
+
+
+def _heartbeat_range(cluster: Cluster) -> tuple[Duration, Duration]:
+    """Return the shortest and the longest period that the dispatcher may ask of a node."""
+    period = max(cluster.spec.dispatcher_heartbeat or 5 * SECOND, SHORTEST_HEARTBEAT)
+    epsilon = min(EPSILON, period // 2)
+    return period - epsilon, period + epsilon
