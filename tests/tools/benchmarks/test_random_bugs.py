@@ -14,7 +14,7 @@ import pytest
 from simswarm.hunt.swarm.failures import Failure, RunOutcome
 from simswarm.swarm.base.errors import FailedPrecondition
 from simswarm.swarm.base.trace import record_of
-from tools.benchmarks.random_bugs import measurement, page, trials, visible
+from tools.benchmarks.random_bugs import measurement, page, trials
 from tools.benchmarks.random_bugs.changes import draw, locate, sites_in
 from tools.benchmarks.random_bugs.listing import listing
 from tools.benchmarks.random_bugs.measurement import Plan, in_children, measure, read
@@ -104,33 +104,6 @@ def test_a_planted_change_reaches_a_table_that_holds_the_method(tmp_path):
     assert (vars(correct), vars(changed)) == ({"items": [1]}, {})
 
 
-def record(kind, t=0, node="m1", **fields):
-    return record_of(t, node, kind, tuple(fields.items()))
-
-
-def task(id, to="running", t=0, error=""):
-    return record("task.state", t, task=id, service="web", image="web:1", to=to, error=error)
-
-
-def test_a_user_sees_counts_and_errors_but_no_times_or_ids():
-    correct = [task("a"), task("b", "failed", error="exit (1)")]
-    later = [task("c", t=5), task("d", "failed", error="exit (2)")]
-    assert visible.digest(correct) != visible.digest(later)
-    assert visible.differences(visible.facts(correct), visible.facts(later)) == {}
-    assert visible.differences(visible.facts(correct), visible.facts([task("a"), task("b")])) == {
-        "services": ["- web web:1", "+ web web:1 ×2"],
-        "task errors": ["- exit (N)"],
-    }
-
-
-def test_a_crash_ends_the_containers_of_its_node():
-    starts = [
-        record("engine.container", node=node, task=node, service="web", action="start")
-        for node in ("w1", "w2")
-    ]
-    assert visible.facts([*starts, record("process.crash", node="w1")])["containers"] == ["web"]
-
-
 class SmallHunts:
     """Hunts of `SWARM`. Each takes one second of a clock of its own; seed 2 always fails."""
 
@@ -143,7 +116,7 @@ class SmallHunts:
     def scenario(self, hunt, seed):
         pass
 
-    def run(self, hunt, seed, repeat=0):
+    def run(self, hunt, seed):
         self.now += 1
         try:
             delay, running, limit = self.function(seed)
@@ -151,9 +124,10 @@ class SmallHunts:
             return RunOutcome("fail", (Failure("bug", repr(error)),))
         if seed == 2 or (limit != 9 and seed == 3):
             return RunOutcome("fail", (Failure("invariant", "limits hold"),))
-        trace = [task(str(number), t=delay) for number in range(running)]
-        if delay != 7 or repeat == 2:
-            trace.append(task("late", "failed", error="by chance"))
+        trace = [
+            record_of(delay, "m1", "task.state", (("task", str(number)),))
+            for number in range(running)
+        ]
         return RunOutcome("pass", (), run=SimpleNamespace(trace=trace))
 
 
@@ -187,26 +161,26 @@ def test_changes_are_classified_resumed_and_published(measure_small, tmp_path):
     assert [run.seed for run in done.baselines if not run.alarm] == [1, 3, 4]
     assert "the correct code fails: small seed 2: limits hold" in listing(done, None)
     assert {
-        edit: (by_edit[edit].verdict, by_edit[edit].finder, by_edit[edit].is_visible)
+        edit: (by_edit[edit].verdict, by_edit[edit].finder)
         for edit in ("6", "7", "8", "2", "10", "-8 - 8", "seed != 0")
     } == {
-        "6": ("not reached", "", False),
-        "7": ("without effect", "", False),
-        "8": ("unseen", "", False),
-        "2": ("unseen", "", True),
-        "10": ("found", "check", True),
-        "-8 - 8": ("found", "exception", True),
-        "seed != 0": ("found", "limit", True),
+        "6": ("not reached", ""),
+        "7": ("without effect", ""),
+        "8": ("unseen", ""),
+        "2": ("unseen", ""),
+        "10": ("found", "check"),
+        "-8 - 8": ("found", "exception"),
+        "seed != 0": ("found", "limit"),
     }
     assert (by_edit["10"].hunts, by_edit["10"].seconds) == (2, 2.0)
 
     journal = folder / "journal.ndjson"
-    *kept, last, end = journal.read_text().splitlines(keepends=True)
+    *kept, last = journal.read_text().splitlines(keepends=True)
     journal.write_text("".join(kept) + last[:20])
     with pytest.raises(FailedPrecondition, match="is unfinished"):
         page.write(read(folder), done, [], tmp_path)
     assert measure_small(folder) == done
-    assert journal.read_text() == "".join([*kept, last, end])
+    assert journal.read_text() == "".join([*kept, last])
     with pytest.raises(FailedPrecondition, match="another commit, sample or budget"):
         measure_small(folder, budget=4.0)
 
@@ -222,13 +196,19 @@ def check_page(after, unseen, found, folder):
         page.write(before, after, [page.Kind("Late", "No bound.", [*unseen, found])], folder)
     page.write(before, after, [page.Kind("Late", "No bound.", unseen, harmless=True)], folder)
     text = (folder / "detection-power.md").read_text(encoding="utf-8")
-    assert "see** | 5 of 6: **83%** (36%–100%) | 6 of 7: **86%** (42%–100%) |" in text
-    assert "| … at either commit | 5 of 7: **71%**" in text
+    assert "| all changes | 5 of 13: **38%** (14%–68%) | 6 of 13: **46%** (19%–75%) |" in text
     assert "Found only after: 1. Found only before: 0." in text
-    assert "- `run`: `1` → `2` (alters services)" in text
-    assert "Of the 1 that alter what a user would see, we take 1 for harmless" in text
+    assert "- `run`: `1` → `2`\n" in text
     rows = csv.DictReader((folder / "detection-power.csv").read_text().splitlines())
     assert [row["key"] for row in rows if row["kind"] == "Late"] == unseen
+
+
+def test_only_the_changes_that_were_found_are_hunted_again(tmp_path, monkeypatch):
+    lost, found, *_ = changes = edits(SOURCE)
+    table = tmp_path / "table.csv"
+    table.write_text(f"key,before,after\n{lost.key},found,unseen\n{found.key},unseen,found\n")
+    monkeypatch.setattr(measurement, "PUBLISHED_TABLE", table)
+    assert measurement.select_changes(changes, Plan("a", "a", "found", 152, 30)) == [found]
 
 
 def test_a_child_that_dies_is_an_error():

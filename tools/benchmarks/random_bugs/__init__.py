@@ -3,8 +3,8 @@
     source ──changes──> sample ──planting──> changed function ──trials──> journal ──page──> results/
 
 Reading order: `changes` (the operators and the samples), `planting` (replaces a function's code),
-`visible` (what a user sees of a run), `trials` (hunts one change), `measurement` (hunts all, and
-keeps the journal), `listing` and `page` (show the results).
+`trials` (hunts one change), `measurement` (hunts all, and keeps the journal), `listing` and `page`
+(show the results).
 
 A measurement imports the simswarm of the commit that it measures. So this package may use only
 those names of simswarm that all measured commits have.

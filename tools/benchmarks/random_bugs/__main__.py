@@ -4,6 +4,8 @@
         hunt each change of the published sample; continues after an interruption
     python -m tools.benchmarks.random_bugs hunt DIR --sample training --size 70 --budget 8
         the sample to study when you improve checks and generators
+    python -m tools.benchmarks.random_bugs hunt DIR --sample found
+        hunt the found changes of results/detection-power.csv again, such as after deleting a check
     python -m tools.benchmarks.random_bugs list DIR [--verdict unseen]
         the counts, and the changes with one verdict
     python -m tools.benchmarks.random_bugs show DIR KEY
@@ -30,7 +32,7 @@ from simswarm.swarm.base.errors import FailedPrecondition
 from tools.benchmarks.random_bugs import page
 from tools.benchmarks.random_bugs.changes import SAMPLES
 from tools.benchmarks.random_bugs.listing import first_difference, listing
-from tools.benchmarks.random_bugs.measurement import Plan, measure, read
+from tools.benchmarks.random_bugs.measurement import FOUND, Plan, measure, read
 from tools.benchmarks.random_bugs.trials import Verdict
 from tools.origin import ROOT
 
@@ -109,7 +111,7 @@ def _parser() -> argparse.ArgumentParser:
         command.add_argument("folder", type=Path, help="has the journal")
     hunt.add_argument("--commit", default="HEAD", help="the code and the hunts to measure")
     hunt.add_argument("--drawn-from", default=DRAWN_FROM, help="the commit that gives the sample")
-    hunt.add_argument("--sample", choices=SAMPLES, default=SAMPLES[0])
+    hunt.add_argument("--sample", choices=(*SAMPLES, FOUND), default=SAMPLES[0])
     hunt.add_argument("--size", type=int, default=152, help="the number of changes")
     hunt.add_argument("--budget", type=float, default=30.0, help="CPU seconds for each change")
     hunt.add_argument("-j", "--jobs", type=int, default=1, help="processes")

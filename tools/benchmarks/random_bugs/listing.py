@@ -43,9 +43,6 @@ def _described(change: Change, trial: Trial) -> Iterator[str]:
         yield f"    hunt {trial.hunts}: {trial.check}: {trial.message}"
     if trial.differing:
         yield f"    {len(trial.differing)} of {trial.hunts} traces differ"
-    for aspect, count in trial.aspects.items():
-        hunt, seed, facts = next(run for run in trial.differing if aspect in run[2])
-        yield f"    {aspect} in {count}, such as {hunt} {seed}: {'  '.join(facts[aspect])[:300]}"
 
 
 def first_difference(measurement: Measurement, key: str, root: Path) -> str:
@@ -57,7 +54,7 @@ def first_difference(measurement: Measurement, key: str, root: Path) -> str:
     trial = measurement.trials.get(key)
     if trial is None or not trial.differing:
         raise FailedPrecondition(f"'{key}' is no unseen change: see `list --verdict unseen`")
-    hunt, seed, _ = max(trial.differing, key=lambda run: len(run[2]))
+    hunt, seed = trial.differing[0]
     sites = located([change for change in measurement.changes if change.key == key], root)
     hunts, planter = prepared(root, sites)
 

@@ -1,17 +1,18 @@
 """Hunts every change of a sample, each in a forked child, and keeps the results in a journal.
 
-The journal's rows are the plan; the sample with the hunts of the correct code; one for each change;
-and at the end what differs by chance between runs of the correct code.
+The journal's rows are the plan, the sample with the hunts of the correct code, and one row for each
+change.
 """
 
 from __future__ import annotations
 
+import csv
 import gc
 import importlib
 import multiprocessing
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass
 from functools import partial
 from multiprocessing.connection import Connection, wait
 from pathlib import Path
@@ -21,7 +22,6 @@ import msgspec
 
 from simswarm.runner.journal import Journal, locked_folder
 from simswarm.swarm.base.errors import FailedPrecondition
-from tools.benchmarks.random_bugs import visible
 from tools.benchmarks.random_bugs.changes import Change, Site, draw, locate, sites_under
 from tools.benchmarks.random_bugs.planting import Planter
 from tools.benchmarks.random_bugs.trials import (
@@ -31,10 +31,13 @@ from tools.benchmarks.random_bugs.trials import (
     baselines,
     limit_memory,
     trial,
-    unstable,
 )
+from tools.origin import ROOT
 
 T = TypeVar("T")
+PUBLISHED_TABLE = ROOT / "results" / "detection-power.csv"
+FOUND = "found"
+"""The sample of the changes that `PUBLISHED_TABLE` lists as found."""
 
 
 @dataclass(frozen=True)
@@ -59,9 +62,7 @@ class Measurement:
     changes: list[Change]
     baselines: list[Baseline]
     trials: dict[str, Trial]
-    """By key. What is `unstable` is left out of their differences."""
-    unstable: list[tuple[str, int, list[str]]] | None = None
-    """The results of `trials.unstable`; None until the measurement is complete."""
+    """By key."""
 
 
 def read(folder: Path) -> Measurement:
@@ -76,18 +77,7 @@ def read(folder: Path) -> Measurement:
         raise FailedPrecondition(f"{folder} has no measurement: start one with `hunt {folder}`")
     plan, start, *rest = map(msgspec.json.decode, lines)
     trials = {row["key"]: row for row in rest if "key" in row}
-    end = next((row for row in rest if "unstable" in row), {})
-    raw = msgspec.convert({"plan": plan, **start, "trials": trials, **end}, Measurement)
-    by_chance = {(hunt, seed): subjects for hunt, seed, subjects in raw.unstable or ()}
-
-    def filtered(result: Trial) -> Trial:
-        differing = [
-            (hunt, seed, visible.without(facts, by_chance.get((hunt, seed), ())))
-            for hunt, seed, facts in result.differing
-        ]
-        return replace(result, differing=differing)
-
-    return replace(raw, trials={key: filtered(result) for key, result in raw.trials.items()})
+    return msgspec.convert({"plan": plan, **start, "trials": trials}, Measurement)
 
 
 def measure(plan: Plan, root: Path, origin: Path, folder: Path, jobs: int) -> None:
@@ -110,7 +100,7 @@ def measure(plan: Plan, root: Path, origin: Path, folder: Path, jobs: int) -> No
                 "choose another folder"
             ) from None
         population = [site.change for site in sites_under(origin)]
-        changes = draw(population, plan.sample, plan.size)
+        changes = select_changes(population, plan)
         sites = located(changes, root)
         hunts, planter = prepared(root, sites)
         if not started:
@@ -132,14 +122,15 @@ def measure(plan: Plan, root: Path, origin: Path, folder: Path, jobs: int) -> No
         for count, result in enumerate(in_children(work, jobs), len(known.trials) + 1):
             journal.add([asdict(result)])
             print(f"{count} of {len(changes)} changes hunted", file=sys.stderr)
-        if known.unstable is None:
-            print("repeating the hunts of the correct code with other delays", file=sys.stderr)
-            repeats = {
-                f"{run.hunt} {run.seed}": partial(unstable, hunts, run)
-                for run in known.baselines
-                if not run.alarm
-            }
-            journal.add([{"unstable": sorted(in_children(repeats, jobs))}])
+
+
+def select_changes(population: Sequence[Change], plan: Plan) -> list[Change]:
+    """Return the changes that a plan hunts."""
+    if plan.sample != FOUND:
+        return draw(population, plan.sample, plan.size)
+    with PUBLISHED_TABLE.open(newline="", encoding="utf-8") as file:
+        keys = {row["key"] for row in csv.DictReader(file) if row["after"] == "found"}
+    return [change for change in population if change.key in keys][: plan.size]
 
 
 def located(changes: Sequence[Change], root: Path) -> dict[str, Site]:

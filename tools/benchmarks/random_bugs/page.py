@@ -14,8 +14,7 @@ import msgspec
 from simswarm.swarm.base.errors import FailedPrecondition
 from tools.benchmarks.random_bugs.changes import PACKAGES, Change
 from tools.benchmarks.random_bugs.measurement import Measurement
-from tools.benchmarks.random_bugs.trials import HANG, MEMORY, REPEATS, SLOWEST, Trial
-from tools.benchmarks.random_bugs.visible import ASPECTS
+from tools.benchmarks.random_bugs.trials import HANG, MEMORY, SLOWEST, Trial
 from tools.benchmarks.survival import share_interval
 from tools.origin import written_by
 
@@ -26,7 +25,6 @@ CLASSES: tuple[tuple[str, Callable[[Trial], bool]], ...] = (
     ("**not reached**: no hunt executes the place", lambda t: t.verdict == "not reached"),
     ("**without effect**: every trace stays the same", lambda t: t.verdict == "without effect"),
     ("**unseen**: a trace differs, and nothing fails", lambda t: t.verdict == "unseen"),
-    ("… and a user would see a difference", lambda t: t.verdict == "unseen" and t.is_visible),
     ("**found**", lambda t: t.verdict == "found"),
     ("… by a check", lambda t: t.finder == "check"),
     ("… by an exception, or a swarm that doesn't form", lambda t: t.finder == "exception"),
@@ -86,7 +84,7 @@ def _problems(before: Measurement, after: Measurement, known: Sequence[Kind]) ->
     if (before.changes, before.plan.budget) != (after.changes, after.plan.budget):
         return ["the measurements have different samples or budgets"]
     for measurement in (before, after):
-        if measurement.unstable is None:
+        if len(measurement.trials) < len(measurement.changes):
             return [
                 f"the measurement of {measurement.plan.commit[:8]} is unfinished: repeat `hunt`"
             ]
@@ -98,21 +96,7 @@ def _problems(before: Measurement, after: Measurement, known: Sequence[Kind]) ->
 
 
 def _head(before: Measurement, after: Measurement, pairs: Sequence[Pair]) -> list[str]:
-    def row(title: str, counts: Callable[[Pair, Trial], bool]) -> list[str]:
-        earlier = [pair.before for pair in pairs if counts(pair, pair.before)]
-        later = [pair.after for pair in pairs if counts(pair, pair.after)]
-        return [title, _share(earlier), _share(later)]
-
-    shares = [
-        row("**the changes that alter what a user would see**", lambda _, own: own.is_visible),
-        row("… at either commit", lambda pair, _: pair.before.is_visible or pair.after.is_visible),
-        row(
-            "… without those found by an exception or a limit",
-            lambda _, own: own.is_visible and own.finder in ("", "check"),
-        ),
-        row("the changes with any effect", lambda _, own: own.verdict in ("found", "unseen")),
-        row("all changes", lambda _, own: True),
-    ]
+    shares = _share([pair.before for pair in pairs]), _share([pair.after for pair in pairs])
     return [
         "# Detection power",
         "",
@@ -123,11 +107,9 @@ def _head(before: Measurement, after: Measurement, pairs: Sequence[Pair]) -> lis
         f"- *Before* is {_described(before)}.",
         f"- *After* is {_described(after)}.",
         "",
-        *_table(["found, of", "before", "after"], shares),
-        "The intervals are exact ones for 95 %. The aim for the first row is 80 %. That row "
-        "flatters the hunt in two ways: every change that is found counts as one that a user would "
-        "see, and a change that has no effect in these hunts is left out, even if it is a bug. "
-        "The last row counts every change that isn't found as missed, harmless or not.",
+        *_table(["found, of", "before", "after"], [["all changes", *shares]]),
+        "The intervals are exact ones for 95 %. Every change that isn't found counts as missed, "
+        "although some of those changes are harmless.",
         "",
     ]
 
@@ -183,15 +165,11 @@ def _finders(pairs: Sequence[Pair]) -> list[str]:
 
 
 def _unseen(pairs: Sequence[Pair], known: Sequence[Kind]) -> list[str]:
-    harmless = {key for kind in known if kind.harmless for key in kind.changes}
-    missed = [p.change.key for p in pairs if p.after.verdict == "unseen" and p.after.is_visible]
     lines = [
         "## The unseen changes",
         "",
         "These are unseen at the later commit. Their kinds are our own judgement, which the shares "
-        f"above don't use. Of the {len(missed)} that alter what a user would see, we take "
-        f"{len(harmless.intersection(missed))} for harmless. *Harmless* means that the changed "
-        "swarm is as correct as the original.",
+        "above don't use. *Harmless* means that the changed swarm is as correct as the original.",
         "",
     ]
     for kind in sorted(known, key=lambda kind: -len(kind.changes)):
@@ -199,10 +177,10 @@ def _unseen(pairs: Sequence[Pair], known: Sequence[Kind]) -> list[str]:
         remark = ", harmless" if kind.harmless else ""
         lines += [f"### {kind.name} ({len(own)}{remark})", "", kind.why, ""]
         for pair in own:
-            change, seen = pair.change, ", ".join(pair.after.aspects)
+            change = pair.change
             edit = f"`{change.before}` → `{change.after}`"
             edit = "returns at once" if change.operator == "return early" else edit
-            lines.append(f"- `{change.function}`: {edit}{f' (alters {seen})' if seen else ''}")
+            lines.append(f"- `{change.function}`: {edit}")
         lines.append("")
     return lines
 
@@ -223,20 +201,6 @@ def _method(before: Measurement, after: Measurement, gone: int) -> list[str]:
         "Seeds start at 1. A change gets the hunts that the correct code completes within the "
         f"budget, or fewer if they take {SLOWEST:g} times the budget with the change. A hunt hangs "
         f"if it takes {HANG:g} CPU seconds; it may use {MEMORY // 2**30} GiB.",
-        "",
-        "A change *alters what a user would see* if it is found, or if in any hunt one of these "
-        "differs from the run of the correct code:",
-        "",
-        *(f"- {aspect}: {meaning}" for aspect, meaning in ASPECTS.items()),
-        "",
-        f"The correct code runs each scenario {REPEATS} more times with other random delays. What "
-        "differs between those runs doesn't count, such as the tasks of a service that keeps "
-        "failing.",
-        "",
-        "This rule errs both ways. A harmless change of timing can still lead to another correct "
-        "result, and then counts as missed. A delay alone doesn't count, and neither does a change "
-        "that would matter only in a situation that no hunt brings about. The row of changes with "
-        "any effect doesn't depend on the rule.",
         "",
         "```sh",
         f"{COMMAND} hunt .simswarm/before --commit {before.plan.commit[:8]}",
@@ -285,5 +249,4 @@ def _cells(commit: str, trial: Trial) -> dict[str, str]:
         f"{commit}_check": trial.check,
         f"{commit}_hunts": str(trial.hunts),
         f"{commit}_cpu_seconds": f"{trial.seconds:.1f}",
-        f"{commit}_alters": "; ".join(trial.aspects),
     }

@@ -11,12 +11,14 @@ import resource
 import signal
 import sys
 import time
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
+from hashlib import sha256
 from pathlib import Path
 from types import FrameType
 from typing import Literal
+
+import msgspec
 
 from simswarm.hunt.swarm.failures import RunOutcome, run_scenario
 from simswarm.hunt.swarm.target import Swarm
@@ -25,7 +27,6 @@ from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import ScenarioError, Unsupported
-from tools.benchmarks.random_bugs import visible
 
 HANG = 30.0
 """CPU seconds after which a single hunt counts as hanging."""
@@ -33,9 +34,6 @@ MEMORY = 3 * 2**30
 """Bytes of address space for the hunts of one change."""
 SLOWEST = 2.0
 """A change that slows the hunts is stopped after this multiple of the budget."""
-REPEATS = 3
-"""Further runs of the correct code in each scenario, which show what differs by chance."""
-_SEED_STEP = 100_000
 
 Verdict = Literal["gone", "not reached", "without effect", "unseen", "found"]
 Finder = Literal["", "check", "exception", "limit"]
@@ -55,7 +53,6 @@ class Baseline:
     alarm: str
     """The failure of the correct code. If there is one, the seed is left out."""
     trace: str
-    facts: visible.Facts
     reached: list[str]
     """The keys of the changes whose place it executed."""
 
@@ -74,18 +71,8 @@ class Trial:
     message: str = ""
     reached: int = 0
     """The number of those hunts that executed the place."""
-    differing: list[tuple[str, int, visible.Facts]] = field(default_factory=list)
-    """Hunt, seed and `visible.differences` of each run with another trace and no failure."""
-
-    @property
-    def aspects(self) -> Counter[str]:
-        """The number of runs that differ in each of `visible.ASPECTS`."""
-        return Counter(aspect for _, _, facts in self.differing for aspect in facts)
-
-    @property
-    def is_visible(self) -> bool:
-        """True if the change was found, or has altered what a user would see."""
-        return self.verdict == "found" or bool(self.aspects)
+    differing: list[tuple[str, int]] = field(default_factory=list)
+    """Hunt and seed of each run with another trace and no failure."""
 
 
 class Hunts:
@@ -106,8 +93,8 @@ class Hunts:
             self._drawn[hunt, seed] = self.swarms[hunt].scenario(seed)
         return self._drawn[hunt, seed]
 
-    def run(self, hunt: str, seed: int, repeat: int = 0) -> RunOutcome:
-        """Run one hunt. A `repeat` has the same events and faults, and other random delays.
+    def run(self, hunt: str, seed: int) -> RunOutcome:
+        """Run one hunt.
 
         The swarm's caches are emptied first, since they would hide a change.
         """
@@ -116,8 +103,7 @@ class Hunts:
                 for value in vars(module).values():
                     if hasattr(value, "cache_clear"):
                         value.cache_clear()
-        other = seed + repeat * _SEED_STEP if repeat else None
-        return run_scenario(self.scenario(hunt, seed), other, digest=False)
+        return run_scenario(self.scenario(hunt, seed), digest=False)
 
 
 def baselines(hunts: Hunts, reached: set[str], budget: float) -> list[Baseline]:
@@ -133,24 +119,11 @@ def baselines(hunts: Hunts, reached: set[str], budget: float) -> list[Baseline]:
         seconds = time.process_time() - start
         if sum(run.seconds for run in done if not run.alarm) + seconds > budget:
             break
-        records = outcome.run.trace if outcome.run else ()
         alarm = outcome.failure.name if outcome.failure else ""
-        seen = visible.digest(records), visible.facts(records)
-        done.append(Baseline(hunt, seed, seconds, alarm, *seen, sorted(reached)))
+        done.append(Baseline(hunt, seed, seconds, alarm, _hash_trace(outcome), sorted(reached)))
         if sum(run.seconds for run in done if run.alarm) > budget:
             break
     return done
-
-
-def unstable(hunts: Hunts, baseline: Baseline) -> tuple[str, int, list[str]]:
-    """Return a hunt, its seed, and the `visible.subjects` in which its correct runs differ."""
-    found: set[str] = set()
-    for repeat in range(1, REPEATS + 1):
-        outcome = hunts.run(baseline.hunt, baseline.seed, repeat)
-        if outcome.run is not None and outcome.failure is None:
-            facts = visible.facts(outcome.run.trace)
-            found |= visible.subjects(visible.differences(baseline.facts, facts))
-    return baseline.hunt, baseline.seed, sorted(found)
 
 
 def trial(key: str, hunts: Hunts, correct: Sequence[Baseline]) -> Trial:
@@ -158,7 +131,7 @@ def trial(key: str, hunts: Hunts, correct: Sequence[Baseline]) -> Trial:
     usable = [baseline for baseline in correct if not baseline.alarm]
     deadline = time.process_time() + SLOWEST * sum(baseline.seconds for baseline in usable)
     count, seconds, reached = 0, 0.0, 0
-    differing: list[tuple[str, int, visible.Facts]] = []
+    differing: list[tuple[str, int]] = []
     for baseline in usable:
         if differing and time.process_time() > deadline:
             break
@@ -170,8 +143,8 @@ def trial(key: str, hunts: Hunts, correct: Sequence[Baseline]) -> Trial:
         match _attempt(hunts, baseline):
             case (finder, check, message):
                 return Trial(key, "found", count, seconds, finder, check, message, reached)
-            case {**aspects}:
-                differing.append((baseline.hunt, baseline.seed, aspects))
+            case trace if trace != baseline.trace:
+                differing.append((baseline.hunt, baseline.seed))
     verdict: Verdict = "unseen" if differing else "without effect" if reached else "not reached"
     return Trial(key, verdict, count, seconds, reached=reached, differing=differing)
 
@@ -189,8 +162,8 @@ def _interrupt(signum: int, frame: FrameType | None) -> None:
     raise _Hang
 
 
-def _attempt(hunts: Hunts, baseline: Baseline) -> _Finding | visible.Facts | None:
-    """Return a finding, or the visible differences, or None if the trace is the correct one."""
+def _attempt(hunts: Hunts, baseline: Baseline) -> _Finding | str:
+    """Return a finding, or the hash of the trace if nothing fails."""
     signal.signal(signal.SIGPROF, _interrupt)
     signal.setitimer(signal.ITIMER_PROF, HANG)
     try:
@@ -207,7 +180,9 @@ def _attempt(hunts: Hunts, baseline: Baseline) -> _Finding | visible.Facts | Non
         if "MemoryError" in failure.name:
             return _OUT_OF_MEMORY
         return "exception" if failure.kind == "bug" else "check", failure.name, failure.message
-    records = outcome.run.trace if outcome.run else ()
-    if visible.digest(records) == baseline.trace:
-        return None
-    return visible.differences(baseline.facts, visible.facts(records))
+    return _hash_trace(outcome)
+
+
+def _hash_trace(outcome: RunOutcome) -> str:
+    records = list(outcome.run.trace) if outcome.run else []
+    return sha256(msgspec.json.encode(records)).hexdigest()[:16]
