@@ -4,6 +4,7 @@ alike; the long one (SIMSWARM_LONG=1, `make soak`) draws other examples in every
 from __future__ import annotations
 
 import gc
+import importlib
 import os
 import signal
 
@@ -39,3 +40,9 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 def pytest_collection_finish() -> None:
     """Keep the imported modules and the collected tests out of later searches for garbage."""
     gc.freeze()
+
+
+@pytest.fixture
+def swarm_mutants():
+    """Register the planted bugs of the control plane and of gossip in this process."""
+    importlib.import_module("tests.hunt.swarm_mutants")

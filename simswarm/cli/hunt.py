@@ -40,8 +40,6 @@ if TYPE_CHECKING:
     from simswarm.hunt.target import Counterexample, Target
     from simswarm.scenario.model import Scenario
 
-WHOLE_SWARM = "control-plane"
-"""The shipped scenario in which planted bugs outside consensus are hunted."""
 HUNTS = Path(".simswarm/hunts")
 SEEDS_WITHOUT_BUDGET = 1000
 MAX_SEEDS = 1 << 31
@@ -65,7 +63,9 @@ SEEDS = Annotated[
     str | None, typer.Option(help="N: seeds 1..N; or A..B. Default: 1..1000, or the budget.")
 ]
 BUDGET = Annotated[str | None, typer.Option(help="Stop after this time, such as 60s or 10m.")]
-MUTANT = Annotated[str, typer.Option(help="Plant this bug first; `list` shows all.")]
+MUTANT = Annotated[
+    str, typer.Option(help="Without FILE: plant this bug of consensus first; `list` shows all.")
+]
 SET = Annotated[
     list[str] | None, typer.Option("--set", help="With FILE: PATH=VALUE in it, as in run.")
 ]
@@ -127,8 +127,8 @@ def hunt(
         return
     for_files: dict[str, object] = {"--set": set, "--env": env, "--env-file": env_file}
     for_files |= {"--between": between, "--no-quorum": not keep_quorum}
-    if file is None and _needs_whole_swarm(mutant):
-        file = WHOLE_SWARM
+    if mutant:
+        _require_known_mutant(mutant)
     can_recover = True
     if file is None:
         for flag, value in for_files.items():
@@ -136,10 +136,10 @@ def hunt(
                 raise InvalidUsage(f"{flag} goes with a FILE")
         target = _managers(profile, mutant)
     else:
-        if mutant and not _needs_whole_swarm(mutant):
+        if mutant:
             raise InvalidUsage(f"--mutant {mutant} is for managers alone: leave FILE out")
         given = overrides(set, env, env_file)
-        swarm, can_recover = _swarm(file, profile, given, between, keep_quorum, mutant.upper(), out)
+        swarm, can_recover = _swarm(file, profile, given, between, keep_quorum, out)
         target = replace(swarm, shrink_seconds=duration_option(shrink_for, "--shrink-for") / 1e9)
     limit = _budget(budget)
     first, last = _range(seeds, endless=limit is not None)
@@ -163,23 +163,24 @@ def hunt(
 # ── what is asked for ────────────────────────────────────────────────────────────────────────
 
 
+def _require_known_mutant(mutant: str) -> None:
+    from simswarm.files.problems import did_you_mean
+    from simswarm.hunt.mutants import MUTANTS
+
+    if mutant.upper() not in MUTANTS:
+        hints = "--mutant list shows all", did_you_mean(mutant.upper(), MUTANTS)
+        raise InvalidUsage(
+            f"--mutant: expected the id of a planted bug of consensus, found '{mutant}'; "
+            + "; ".join(filter(None, hints))
+        )
+
+
 def _managers(profile: str, mutant: str) -> Target:
-    from simswarm.hunt.mutants import MUTANTS, SWARM_MUTANTS
     from simswarm.hunt.raft.draw import PROFILES
     from simswarm.hunt.target import Managers
 
     _require_known("--profile", profile, PROFILES)
-    if mutant:
-        _require_known(
-            "--mutant", mutant.upper(), (*MUTANTS, *SWARM_MUTANTS), "--mutant list shows all"
-        )
     return Managers(profile, mutant.upper())
-
-
-def _needs_whole_swarm(mutant: str) -> bool:
-    from simswarm.hunt.mutants import SWARM_MUTANTS
-
-    return mutant.upper() in SWARM_MUTANTS
 
 
 def _swarm(
@@ -188,7 +189,6 @@ def _swarm(
     given: dict[str, Any],
     between: str | None,
     keep_quorum: bool,
-    mutant: str,
     out: Path | None,
 ) -> tuple[Swarm, bool]:
     """Return a file's target, and whether its swarm can recover from the file's own events."""
@@ -205,8 +205,6 @@ def _swarm(
     check_outputs({}, out)
     window = _window(between)
     can_recover = True if scenario.x_services else _run_without_faults(scenario, file)
-    if mutant:
-        scenario = scenario.model_copy(update={"x_mutant": mutant})
     return Swarm(lock(scenario), profile, keep_quorum, window), can_recover
 
 
@@ -231,11 +229,11 @@ def _run_without_faults(scenario: Scenario, file: str) -> bool:
     return outcome.to_hunt_outcome().verdict != NOT_RECOVERABLE
 
 
-def _require_known(flag: str, word: str, known: Any, where: str = "") -> None:
+def _require_known(flag: str, word: str, known: Any) -> None:
     from simswarm.files.problems import did_you_mean
 
     if word not in known:
-        hint = did_you_mean(word, known) or where or f"there are {', '.join(known)}"
+        hint = did_you_mean(word, known) or f"there are {', '.join(known)}"
         raise InvalidUsage(f"{flag}: there is no '{word}'; {hint}")
 
 
@@ -277,9 +275,9 @@ def read_seed_range(seeds: str, *, start: int) -> range:
 
 
 def _list_mutants() -> None:
-    from simswarm.hunt.mutants import MUTANTS, SWARM_MUTANTS
+    from simswarm.hunt.mutants import MUTANTS
 
-    every = (*MUTANTS.values(), *SWARM_MUTANTS.values())
+    every = MUTANTS.values()
     if state.format != "text":
         put_json(
             [

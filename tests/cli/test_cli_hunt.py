@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from simswarm.cli.app import run
-from simswarm.hunt.mutants import MUTANTS, SWARM_MUTANTS
+from simswarm.hunt.mutants import MUTANTS
 from simswarm.hunt.search import Chunk, Search, run_chunk
 from simswarm.hunt.target import Managers
 from simswarm.runner.outcome.operations.cluster import NO_QUORUM, ManagersCatchUp
@@ -277,7 +277,7 @@ def lines_of(journals: list[Path]) -> int:
 def test_all_mutants_are_listed(capsys):
     assert run(["hunt", "--mutant", "list"]) == 0
     rows = [line.split("  ", 1) for line in capsys.readouterr().out.splitlines()]
-    assert [name.strip() for name, _ in rows] == [*MUTANTS, *SWARM_MUTANTS]
+    assert [name.strip() for name, _ in rows] == list(MUTANTS)
 
 
 @pytest.mark.parametrize(
@@ -303,6 +303,13 @@ def test_what_cannot_be_hunted_is_refused(words, capsys):
     assert "error" in capsys.readouterr().err
 
 
+@pytest.mark.usefixtures("swarm_mutants")
+@pytest.mark.parametrize("file", [[], ["control-plane"]])
+def test_only_bugs_of_consensus_can_be_planted(file, capsys):
+    assert run(["hunt", *file, "--mutant", "O17"]) == 2
+    assert "a planted bug of consensus, found 'O17'" in capsys.readouterr().err
+
+
 def test_a_wrong_word_is_answered_with_the_nearest(capsys):
     assert run(["hunt", "--profile", "swrm"]) == 2
     assert "did you mean 'swarm'" in capsys.readouterr().err
@@ -312,11 +319,11 @@ def test_a_wrong_word_is_answered_with_the_nearest(capsys):
 
 def test_help_names_every_profile(capsys):
     from simswarm.hunt.raft.draw import PROFILES
-    from simswarm.hunt.swarm.target import PROFILES as SWARM_MUTANTS
+    from simswarm.hunt.swarm.target import PROFILES as SWARM_PROFILES
 
     assert run(["hunt", "--help"]) == 0
     words = capsys.readouterr().out.replace("│", " ").replace(",", " ").replace(";", " ").split()
-    assert {*PROFILES, *SWARM_MUTANTS} <= set(words)
+    assert {*PROFILES, *SWARM_PROFILES} <= set(words)
 
 
 @pytest.mark.slow

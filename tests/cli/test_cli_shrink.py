@@ -6,6 +6,7 @@ import json
 import os
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -13,6 +14,7 @@ import simswarm
 from simswarm.cli.app import run
 from simswarm.hunt.shrinker import Shrinker
 from simswarm.hunt.target import Managers
+from simswarm.runner import executor
 from tools.benchmarks.detection import probe
 
 SCENARIO = """\
@@ -156,7 +158,11 @@ def test_a_file_that_fails_by_itself_is_none_to_hunt_in(capsys):
 
 
 @pytest.mark.slow
-def test_a_bug_that_needs_no_fault_is_a_finding_of_the_hunt(capsys):
+@pytest.mark.usefixtures("swarm_mutants")
+def test_a_bug_that_needs_no_fault_is_a_finding_of_the_hunt(capsys, monkeypatch):
+    # A new process wouldn't know the tests' planted bugs.
+    workers = executor.Workers(ThreadPoolExecutor(1), 1)
+    monkeypatch.setattr(executor, "open_workers", lambda *_, **__: workers)
     words = ["hunt", "late.yaml", "--set", "events.off.at=100s", "-j", "1", "--format", "json"]
     words += ["--set", "x-mutant=O73", "--seeds", "1", "--profile", "calm", "--shrink-for", "0s"]
     assert run(words) == 1

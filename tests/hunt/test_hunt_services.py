@@ -19,6 +19,7 @@ from simswarm.scenario.loading.load import load_data, load_scenario
 from simswarm.scenario.loading.write import as_file, lock
 from simswarm.scenario.shipped import find_scenario
 from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.errors import InvalidSpec
 
 
 def control_plane(**settings: object) -> Swarm:
@@ -101,6 +102,7 @@ def test_most_hunts_in_the_control_plane_draw_the_same_services_for_the_same_see
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("swarm_mutants")
 def test_a_planted_bug_is_found_among_drawn_services_and_shown_again_by_its_file():
     hunted = control_plane(**{"x-mutant": "O44"})
     seeds = (seed for seed in range(1, 60) if seed % HAND_WRITTEN_PERIOD != 1)
@@ -109,3 +111,8 @@ def test_a_planted_bug_is_found_among_drawn_services_and_shown_again_by_its_file
     assert "x-mutant: O44" in caught.text
     run = simswarm.run(caught.text)
     assert (run.verdict, run.digest) == ("fail", caught.digest)
+
+
+def test_an_unknown_planted_bug_is_an_error_and_no_finding():
+    with pytest.raises(InvalidSpec, match="no planted bug 'X1'"):
+        run_scenario(load_scenario("simswarm: 1\nuntil: 1s\nx-mutant: X1"))

@@ -265,6 +265,7 @@ def test_hunts_in_shipped_scenarios_give_files_that_reproduce(name):
     assert {simswarm.run(small.text).digest for _ in range(20)} == {small.digest}
 
 
+@pytest.mark.usefixtures("swarm_mutants")
 def test_a_scenario_may_ask_for_a_planted_bug_and_a_hunt_finds_it():
     update = '{at: 5s, update: {service: web, image: "w:2"}}'
     stack = '{services: {web: {image: "w:1"}}}'

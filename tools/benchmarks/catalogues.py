@@ -4,7 +4,8 @@
 
 To add a catalogue, add an entry to `CATALOGUES`; searches, journal and pages need no change.
 
-Not here: the bugs (`simswarm/hunt/mutants/`), the searches (`detection`).
+Not here: the bugs (`simswarm/hunt/mutants/`, `tests/hunt/swarm_mutants/`), the searches
+(`detection`).
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from simswarm.hunt.mutants import MUTANTS, SWARM_MUTANTS, Mutant
+from simswarm.hunt.mutants import MUTANTS, Mutant
 from simswarm.hunt.raft.draw import PROFILES
 from simswarm.hunt.raft.states import FAULT_KINDS, PROBES
 from simswarm.hunt.swarm.states import ALL_STATES
@@ -21,6 +22,7 @@ from simswarm.hunt.target import Managers, Target
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.shipped import find_scenario
+from tests.hunt.swarm_mutants import SWARM_MUTANTS
 
 PARTS = ("main", "uniform", "client")
 """Kinds of searches: the normal hunt; the same with uniform random faults; the same with checks of

@@ -123,8 +123,8 @@ def _head(name: str, option: str) -> list[str]:
     return [
         "# Detection power for our own planted bugs",
         "",
-        "How well `simswarm hunt` finds bugs that are planted one at a time "
-        "(`simswarm/hunt/mutants/`), and how many false alarms it "
+        "How well `simswarm hunt` finds bugs that are planted one at a time, "
+        "and how many false alarms it "
         "gives for the correct code. "
         f"{written_by(f'python -m tools.benchmarks.detection{option}')}; "
         "`--control N` adds the hunts of the correct code. "

@@ -1,13 +1,9 @@
-"""Planted bugs: each breaks one rule of the protocol, at one place.
+"""Planted bugs of consensus: each breaks one rule of the protocol, at one place.
 
-Reading order: `patch` (how a bug is planted), then the groups. Bugs of consensus: `elections`,
-`replication`, `disks`, `snapshots`, `membership`, `reads`. Bugs of the control plane, which only
-whole swarms show: `orchestration`, `placement`, `workers`, `services`; their ids begin with O.
-Those of `gossip` begin with Q.
-Ids are those of the catalogue of published consensus bugs; rules without a public report have our
-own numbers. Three of the catalogue are missing because Swarm itself behaves like that: O02 (jobs
-that overshoot create nothing more), O24 (attempts within a window no longer than the delay), O37
-(tasks lost with their node count as attempts).
+Reading order: `patch` (how a bug is planted), then the groups: `elections`, `replication`, `disks`,
+`snapshots`, `membership`, `reads`. Ids are those of the catalogue of published consensus bugs;
+rules without a public report have our own numbers. Planted bugs of the control plane and of gossip
+are in `tests/hunt/swarm_mutants/`.
 
     from simswarm.hunt.mutants import planted
     with planted("R06"):
@@ -23,36 +19,18 @@ from importlib import import_module
 from simswarm.hunt.mutants import (  # noqa: F401 - they fill the table
     disks,
     elections,
-    gossip,
     membership,
-    orchestration,
-    placement,
     reads,
     replication,
-    services,
     snapshots,
-    workers,
 )
 from simswarm.hunt.mutants.patch import ALL, Mutant, Patch
 from simswarm.swarm.base.errors import InvalidSpec
 
-CONTROL_PLANE_MUTANTS: dict[str, Mutant] = {id: ALL[id] for id in ALL if id.startswith("O")}
-GOSSIP_MUTANTS: dict[str, Mutant] = {id: ALL[id] for id in ALL if id.startswith("Q")}
-SWARM_MUTANTS = CONTROL_PLANE_MUTANTS | GOSSIP_MUTANTS
-"""Those that are hunted in whole swarms."""
-MUTANTS: dict[str, Mutant] = {id: ALL[id] for id in sorted(ALL) if id not in SWARM_MUTANTS}
-"""Those that are hunted in managers alone."""
+MUTANTS: dict[str, Mutant] = {id: ALL[id] for id in sorted(ALL)}
+"""The bugs of consensus, without the bugs that tests register later."""
 
-__all__ = [
-    "CONTROL_PLANE_MUTANTS",
-    "GOSSIP_MUTANTS",
-    "MUTANTS",
-    "SWARM_MUTANTS",
-    "Mutant",
-    "Patch",
-    "mutant",
-    "planted",
-]
+__all__ = ["MUTANTS", "Mutant", "Patch", "mutant", "planted"]
 
 
 def mutant(id: str) -> Mutant:
@@ -64,7 +42,7 @@ def mutant(id: str) -> Mutant:
     found = ALL.get(id.upper())
     if found is None:
         raise InvalidSpec(
-            f"hunt: no mutant {id!r}; there are {', '.join((*MUTANTS, *SWARM_MUTANTS))}"
+            f"no planted bug {id!r}; expected a bug of consensus: {', '.join(MUTANTS)}"
         )
     return found
 

@@ -126,16 +126,17 @@ def run_scenario(scenario: Scenario, seed: int | None = None, *, digest: bool = 
 
     Raises:
         ScenarioError: the scenario can't be run.
+        InvalidSpec: its `x-mutant` is unknown.
     """
-    try:
-        with planted(scenario.x_mutant or ""):
+    with planted(scenario.x_mutant or ""):
+        try:
             run = play(
                 scenario, seed=seed, digest=digest, planted=scenario.x_mutant, shares_objects=False
             )
-    except (ScenarioError, Unsupported, FormationFailed):
-        raise
-    except Exception as error:
-        return RunOutcome("fail", (_bug(error),))
+        except (ScenarioError, Unsupported, FormationFailed):
+            raise
+        except Exception as error:
+            return RunOutcome("fail", (_bug(error),))
     return outcome_of(run)
 
 

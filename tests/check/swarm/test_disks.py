@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 import simswarm
 from simswarm.hunt.mutants import planted
 
@@ -27,6 +29,7 @@ def test_a_node_that_reads_its_disk_is_checked_at_each_restart():
     assert verdict("{at: 8s, crash: w1, for: 1s}") == ("pass", 1, False)
 
 
+@pytest.mark.usefixtures("swarm_mutants")
 def test_a_node_that_cannot_read_what_it_wrote_is_found():
     with planted("O105"):
         assert verdict("{at: 8s, crash: w1, for: 1s}") == ("fail", 1, True)

@@ -3,12 +3,12 @@
 import pytest
 
 import simswarm
-from simswarm.hunt.mutants import GOSSIP_MUTANTS
 from simswarm.hunt.swarm.failures import run_scenario
 from simswarm.hunt.swarm.target import Swarm
 from simswarm.runner.outcome import checks
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import lock
+from tests.hunt.swarm_mutants import GOSSIP_MUTANTS
 
 CHANGING_NETWORKS = """\
 simswarm: 1

@@ -6,8 +6,9 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.hunt.mutants import CONTROL_PLANE_MUTANTS, planted
+from simswarm.hunt.mutants import planted
 from simswarm.runner.results.run import Run
+from tests.hunt.swarm_mutants import CONTROL_PLANE_MUTANTS
 
 UPDATE = '{id: new, at: 10s, update: {service: web, image: "w:2"}}'
 FORCE = "{id: new, at: 10s, update: {service: web, force: true}}"

@@ -20,11 +20,13 @@ def first_finding(mutant=""):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("swarm_mutants")
 def test_hunts_find_that_a_node_loses_a_secret_that_it_needs():
     assert first_finding("O140") in ("nodes and managers agree", "every failed task has a cause")
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("swarm_mutants")
 def test_hunts_find_that_a_start_first_update_leaves_no_task():
     assert first_finding("O160") == "updates keep the promised availability"
 

@@ -10,7 +10,6 @@ from typing import Any, NamedTuple
 import pytest
 
 import simswarm
-from simswarm.hunt.mutants.orchestration import with_config
 from simswarm.runner.results.run import Run
 from simswarm.swarm.agent import Agent
 from simswarm.swarm.agent.session import Reporter, Session
@@ -25,6 +24,7 @@ from simswarm.swarm.manager.scheduler.scheduler import Scheduler
 from simswarm.swarm.model.objects import Service, TaskState
 from simswarm.swarm.node.enrolment import Enrolment
 from simswarm.worlds.sim.network.streams import Stream
+from tests.hunt.swarm_mutants.orchestration import with_config
 
 AVAILABILITY = "updates keep the promised availability"
 PACE = "updates keep their pace"

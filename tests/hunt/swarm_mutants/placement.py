@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from simswarm.hunt.mutants.orchestration import MOBY, SWARMKIT
 from simswarm.hunt.mutants.patch import Patch, bug, patched_bug
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.manager.dispatcher import sessions
@@ -21,6 +20,7 @@ from simswarm.swarm.manager.scheduler.spread import GroupPlacement, Rank
 from simswarm.swarm.manager.scheduler.tracker import Tracker
 from simswarm.swarm.model.objects import Node, Task, TaskStatus
 from simswarm.swarm.store import Store, Tx
+from tests.hunt.swarm_mutants.orchestration import MOBY, SWARMKIT
 
 patched_bug(
     "O04",

@@ -13,7 +13,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from simswarm.hunt.mutants.orchestration import with_config
 from simswarm.hunt.mutants.patch import Patch, bug, patched_bug
 from simswarm.swarm.agent.task import Step, next_step
 from simswarm.swarm.base.values import replace
@@ -33,6 +32,7 @@ from simswarm.swarm.model.specs import NodeRole, Port, RestartCondition, UpdateO
 from simswarm.swarm.model.versions import Rules
 from simswarm.swarm.model.volumes import PublishState
 from simswarm.swarm.store import Tx, View
+from tests.hunt.swarm_mutants.orchestration import with_config
 
 bug(
     "O82",

@@ -13,7 +13,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from simswarm.hunt.mutants.orchestration import MOBY, SWARMKIT
 from simswarm.hunt.mutants.patch import Patch, bug, patched_bug
 from simswarm.swarm.agent.taskdb import StatusChanged, TaskDatabase
 from simswarm.swarm.agent.worker import Worker
@@ -23,6 +22,7 @@ from simswarm.swarm.manager.raft_membership import RaftMembership
 from simswarm.swarm.model.objects import SecretOrConfigKey, Task, TaskState, TaskStatus, is_terminal
 from simswarm.swarm.node import swarm_lifecycle
 from simswarm.swarm.node.membership_client import RaftMembershipClient
+from tests.hunt.swarm_mutants.orchestration import MOBY, SWARMKIT
 
 bug(
     "O54",
