@@ -37,7 +37,6 @@ from simswarm.files.userfiles import (
 from simswarm.interpreter import python_command
 
 if TYPE_CHECKING:
-    from simswarm.lab.finding import Finding
     from simswarm.lab.grading.grader import Grade
     from simswarm.lab.report import Report
 
@@ -105,7 +104,7 @@ def hunt(
                 keep_going=keep_going,
                 progress=say if state.progress else None,
             )
-            tests = [_make_test(finding, name) for finding in report.findings]
+            tests = [finding.as_test(name) for finding in report.findings]
     except InvalidSpec as error:
         raise InvalidUsage(error.message.removeprefix("lab: ")) from error
     except KeyboardInterrupt as interrupt:
@@ -158,12 +157,6 @@ def _load_class(file: Path, name: str) -> Any:
         hint = did_you_mean(name, classes) or f"its classes: {', '.join(classes) or 'none'}"
         raise InvalidUsage(f"{file} has no class {name!r}; {hint}")
     return getattr(module, name)
-
-
-def _make_test(finding: Finding, name: str) -> str:
-    if finding.hash_seed_runs >= 1:
-        say(f"repeating under other hash seeds: {finding.kind}")
-    return finding.as_test(name)
 
 
 def _report_hunt(report: Report, tests: Sequence[str], out: Path, file: Path, name: str) -> None:

@@ -19,10 +19,9 @@ from simswarm.hunt.planfile import in_words
 from simswarm.hunt.raft.plan import Plan
 from simswarm.hunt.raft.run import Outcome
 from simswarm.lab.hangs import HANGS
-from simswarm.lab.hashseed import HashSeed, find_hash_seed, own_hash_seed
+from simswarm.lab.hashseed import HashSeed, explain_unpinned, find_hash_seed, own_hash_seed
 from simswarm.lab.hosting import Hosted
 from simswarm.lab.programs import Program
-from simswarm.lab.recorder import MAX_STEPS
 from simswarm.lab.run import Subject, play
 from simswarm.lab.watching import ENDLESS
 from simswarm.report.viewer import Heading, Page, Step, protocol_page
@@ -74,16 +73,14 @@ class Finding:
 
     @cached_property
     def hash_seed(self) -> HashSeed:
-        """The run's dependence on the hash seed. Finding it out takes a few new processes."""
+        """The hash seed that the test pins. Starts a process if this process has a random seed."""
         node, promises, ignore = self.subject
         if isinstance(node, Program) or not self.is_deterministic:
             return HashSeed()
-        own = own_hash_seed()
-        is_long = own is not None and self.outcome.steps > MAX_STEPS
-        if is_long or self.invariant in (HANGS, ENDLESS):
-            return HashSeed(
-                own, "not checked: if this run depends on the hash seed; it is too long"
-            )
+        if (own := own_hash_seed()) is not None:
+            return HashSeed(own)
+        if self.invariant in (HANGS, ENDLESS):
+            return explain_unpinned("the run is too long to repeat")
         return find_hash_seed(
             lambda seed: play(node, self.plan, promises=promises, ignore=ignore, hash_seed=seed),
             self.outcome,

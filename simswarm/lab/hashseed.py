@@ -19,8 +19,6 @@ from simswarm.hunt.raft.run import Outcome
 from simswarm.interpreter import child_import_path, python_command
 from simswarm.swarm.base.errors import FailedPrecondition
 
-COMPARED_SEEDS = 4
-"""Hash seeds under which a run must be the same to count as independent of them."""
 SEARCHED_SEEDS = 32
 STARTUP_SECONDS = 1.0
 """The estimated CPU time for starting a process that imports the lab."""
@@ -38,10 +36,10 @@ with results:
 
 
 class HashSeed(NamedTuple):
-    """The result of repeating a failing run in other processes."""
+    """The hash seed for a finding's test, or a note that says why there is none."""
 
     needed: int | None = None
-    """A hash seed under which the run fails, if it depends on that."""
+    """A hash seed under which the run fails."""
     note: str = ""
 
 
@@ -91,25 +89,22 @@ def _pickled(play: Callable[[], Outcome], name: str) -> bytes:
 
 
 def find_hash_seed(play: Callable[[int], Outcome], failure: Outcome, max_runs: float) -> HashSeed:
-    """Find out if a failing run depends on the hash seed. `play` runs it under a given one."""
-    own = needed = own_hash_seed()
-    depends = False
-    note = "this run depends on the hash seed (PYTHONHASHSEED), probably by the order of a set"
+    """Find a hash seed that reproduces a failure which was seen under a random hash seed.
+
+    `play` repeats the run under a given hash seed. One run is enough unless the failure depends on
+    the order of a set.
+    """
     try:
-        others = (seed for seed in range(SEARCHED_SEEDS) if seed != own)
-        for count, seed in enumerate(others):
-            if not depends and count == COMPARED_SEEDS:
-                return HashSeed()
-            if count + 1 > max_runs:
-                unchecked = "not checked: if this run depends on the hash seed"
-                return HashSeed(needed, f"{note if depends else unchecked}; the CPU time ran out")
-            outcome = play(seed)
-            depends |= (outcome.digest, outcome.invariant) != (failure.digest, failure.invariant)
-            if needed is None and outcome.invariant == failure.invariant:
-                needed = seed
-            if depends and needed is not None:
-                return HashSeed(needed, f"{note}; the test sets it to {needed}")
+        for seed in range(SEARCHED_SEEDS):
+            if seed + 1 > max_runs:
+                return explain_unpinned("the CPU time ran out")
+            if play(seed).invariant == failure.invariant:
+                return HashSeed(seed)
     except FailedPrecondition as error:
-        return HashSeed(None, f"not checked: if this run depends on the hash seed; {error.message}")
-    hint = "for a test that repeats it, hunt again with PYTHONHASHSEED=0"
-    return HashSeed(None, f"{note}, and none of {SEARCHED_SEEDS} others shows the failure; {hint}")
+        return explain_unpinned(error.message)
+    return explain_unpinned(f"none of {SEARCHED_SEEDS} hash seeds reproduces the failure")
+
+
+def explain_unpinned(reason: str) -> HashSeed:
+    """Return the result for a test that has to run under any hash seed."""
+    return HashSeed(None, f"the test pins no hash seed: {reason}; hunt with PYTHONHASHSEED=0")

@@ -136,7 +136,7 @@ def hunt(
         promises: `safety` doesn't require that the group recovers from its faults.
         ignore: Invariants that aren't checked, so that they don't hide others.
         keep_going: Go on after a violation, and return a finding for each kind.
-        cpu: CPU time for searching, shrinking, recording and checking hash seeds, in seconds or
+        cpu: CPU time for searching, shrinking, recording and pinning hash seeds, in seconds or
             as `"2m"`. The last run may exceed it a little. A slow seed is interrupted and retried
             later; if it still doesn't end, the hunt doesn't hold.
         budget: Maximum number of runs for shrinking a failing plan.

@@ -310,7 +310,7 @@ def test_a_journal_that_could_not_be_started_does_not_block_the_next_attempt(mon
 
 @pytest.mark.slow
 def test_the_lab_keeps_the_findings_and_the_source_of_each_program(capsys, monkeypatch):
-    # Repeating each finding under other hash seeds would start a dozen interpreters.
+    # Pinning a hash seed would start an interpreter for each finding.
     monkeypatch.setattr(hashseed, "play_elsewhere", lambda play, *_: play())
     tests = []
     for script in ("main.py", "ada/main.py", "main.py"):

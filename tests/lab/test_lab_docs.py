@@ -15,7 +15,8 @@ PAGE = (Path(__file__).resolve().parents[2] / "docs/how-to/lab.md").read_text()
 
 
 @pytest.mark.slow
-def test_the_tutorial_runs(capsys):
+def test_the_tutorial_runs(capsys, monkeypatch):
+    monkeypatch.setattr("simswarm.lab.finding.own_hash_seed", lambda: 0)
     names: dict[str, object] = {}
     blocks = re.findall(r"^```python\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
     assert len(blocks) >= 5
@@ -24,7 +25,7 @@ def test_the_tutorial_runs(capsys):
     printed = capsys.readouterr().out
     assert printed.startswith("Hasty: violated: ")
     assert "as a test" in printed
-    assert "outcome = lab.play(Hasty, plan)" in printed
+    assert "outcome = lab.play(Hasty, plan, hash_seed=0)" in printed
 
 
 def test_the_glue_on_the_page_is_the_glue_that_is_used():

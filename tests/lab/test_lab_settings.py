@@ -351,7 +351,8 @@ def test_the_cpu_limit_covers_all_work_on_a_finding(clock, monkeypatch, runs, is
     node = make_costly(clock, lambda: 0.02)
     (unlimited,) = hunt(node, budget=0).findings
     limit = runs * 0.02 * unlimited.outcome.steps
-    monkeypatch.setattr(hashseed, "COMPARED_SEEDS", 4)
+    monkeypatch.setattr("simswarm.lab.finding.find_hash_seed", hashseed.find_hash_seed)
+    monkeypatch.setattr("simswarm.lab.finding.own_hash_seed", lambda: None)
     elsewhere = Mock(return_value=unlimited.outcome)
     monkeypatch.setattr(run, "play_elsewhere", elsewhere)
     clock[0] = 0
@@ -359,5 +360,5 @@ def test_the_cpu_limit_covers_all_work_on_a_finding(clock, monkeypatch, runs, is
     assert clock[0] < limit + 1.5
     assert elsewhere.call_count <= is_recorded
     assert "not reduced, because the CPU time ran out" in report
-    assert "hash seed; the CPU time ran out" in report
+    assert ("hash_seed=0" if elsewhere.called else "no hash seed: the CPU time ran out") in report
     assert ("steps not recorded" not in report) is is_recorded
