@@ -89,6 +89,22 @@ def test_small_groups_agree_on_their_tables(size):
     assert values == {"v" * 150}
 
 
+class GroupWithCutLink(GossipGroup):
+    """Drops all messages between n0 and n1, including the fallback pings over TCP."""
+
+    def send(self, source, target, message, is_stream):
+        if {source, target} != {"n0", "n1"}:
+            super().send(source, target, message, is_stream)
+
+
+@pytest.mark.parametrize(("relays", "suspected"), [(3, set()), (0, {"n0", "n1"})])
+def test_indirect_pings_prevent_suspicions_across_a_single_cut_link(relays, suspected):
+    group = GroupWithCutLink(4, "cut link", tuning=Tuning(indirect_checks=relays))
+    group.run(30 * SECOND)
+    accusations = [news for news in group.member_news if news.state is not MemberState.ALIVE]
+    assert {news.member for news in accusations} == suspected
+
+
 def test_a_node_that_was_cut_off_learns_what_it_missed():
     group = GossipGroup(5, "away")
     group.run(10 * SECOND)
