@@ -1,8 +1,8 @@
-"""The wheel contains the package and its scenarios, and every command works without extras."""
+"""The wheel contains the package and its scenarios, and all commands and public names work."""
 
 from __future__ import annotations
 
-import shlex
+import json
 import shutil
 import subprocess
 import sys
@@ -20,6 +20,7 @@ from simswarm.cli import lab, live
 from simswarm.cli.app import COMMANDS
 
 ROOT = Path(__file__).resolve().parents[2]
+USER_PROGRAMS = Path(__file__).with_name("installed")
 FILES = {
     "stack.yml": "services: {web: {image: 'nginx:1'}}",
     "new.yml": "services: {web: {image: 'nginx:2'}}",
@@ -58,8 +59,8 @@ EXIT_CODES = {
     "plot last": 0,
     "sensitivity web.yaml --seeds 1..1 -j 1": 0,
     "hunt --seeds 1 -j 1": 0,
-    "lab hunt silent.py:Silent --seeds 1": 1,
-    "lab grade silent.py:Silent --seeds 1 --trust --results grade.json": 1,
+    "lab hunt silent.py:Silent --seeds 1 --members 1 --commands 5": 1,
+    "lab grade silent.py:Silent --seeds 1 --members 1 --trust --results grade.json": 1,
     "validate web.yaml --columns simulated --seeds 1..2 -j 1": 3,
     "live check web.yaml --engine none": 0,
     "live watch": 6,
@@ -88,29 +89,45 @@ def test_the_wheel_has_no_tools_and_no_doors():
     assert [file for file in files if {"components", "benchmarks"} & {*file.parts}] == []
 
 
-def install_wheel(environment: Path) -> None:
-    """Build the wheel, and install it without extras in a new virtual environment."""
+@pytest.fixture(scope="module")
+def environment(tmp_path_factory) -> Path:
+    """Install the wheel in a new virtual environment; its `extras` directory isn't on the path."""
+    environment = tmp_path_factory.mktemp("environment")
     venv.create(environment, symlinks=True)
     (wheel,) = WheelBuilder(str(ROOT)).build(directory=str(environment), versions=["standard"])
     pip = [sys.executable, "-m", "pip", "--python", str(environment / "bin/python"), "--quiet"]
-    subprocess.run([*pip, "install", "--no-deps", "--no-index", wheel], check=True)
+    subprocess.run([*pip, "install", "--no-deps", "--no-index", "--no-compile", wheel], check=True)
     packages = Path(sysconfig.get_path("purelib", "venv", {"base": str(environment)}))
     (installed,) = metadata.distributions(path=[str(packages)])
-    copy_dependencies(installed, packages)
+    link_dependencies(installed, packages)
+    (environment / "extras").mkdir()
+    link_dependencies(installed, environment / "extras", ("test", "lab", "serve"))
+    return environment
 
 
-def copy_dependencies(distribution: metadata.Distribution, packages: Path) -> None:
-    """Copy mandatory dependencies from the test environment, so that nothing is downloaded."""
+def link_dependencies(
+    distribution: metadata.Distribution, packages: Path, extras: tuple[str, ...] = ("",)
+) -> None:
+    """Link dependencies from the test environment, so that nothing is downloaded or recompiled."""
     for requirement in map(Requirement, distribution.requires or []):
-        if requirement.marker is not None and not requirement.marker.evaluate({"extra": ""}):
+        marker = requirement.marker
+        if marker and not any(marker.evaluate({"extra": extra}) for extra in extras):
             continue
         dependency = metadata.distribution(requirement.name)
         for name in {file.parts[0] for file in dependency.files} - {"..", "__pycache__"}:
-            source = Path(dependency.locate_file(name))
-            copy = shutil.copytree if source.is_dir() else shutil.copy
             if not (packages / name).exists():
-                copy(source, packages / name)
-        copy_dependencies(dependency, packages)
+                (packages / name).symlink_to(dependency.locate_file(name))
+        link_dependencies(dependency, packages)
+
+
+@pytest.fixture
+def project(tmp_path, monkeypatch) -> Path:
+    monkeypatch.delenv("PYTHONPATH", raising=False)
+    # Without cached bytecode, every process would compile the package again.
+    monkeypatch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)
+    for name, content in FILES.items():
+        (tmp_path / name).write_text(content)
+    return tmp_path
 
 
 def test_the_plain_install_is_tested_with_every_command():
@@ -122,25 +139,35 @@ def test_the_plain_install_is_tested_with_every_command():
 
 
 @pytest.mark.slow
-def test_after_a_plain_install_every_command_works_or_names_its_extra(tmp_path, monkeypatch):
-    monkeypatch.delenv("PYTHONPATH", raising=False)
-    environment, project = tmp_path / "environment", tmp_path / "project"
-    install_wheel(environment)
-    project.mkdir()
-    for name, content in FILES.items():
-        (project / name).write_text(content)
-
-    def call(line: str) -> tuple[int, str]:
-        command = [environment / "bin/simswarm", *shlex.split(line)]
-        done = subprocess.run(command, cwd=project, capture_output=True, text=True, check=False)
-        output = done.stdout + done.stderr
+def test_after_a_plain_install_every_command_works_or_names_its_extra(
+    environment, project, monkeypatch
+):
+    subprocess.run([environment / "bin/simswarm", "doctor"], cwd=project, check=True)
+    monkeypatch.setenv("PYTHONHASHSEED", "0")  # Otherwise `lab hunt` restarts the whole driver.
+    driver = [environment / "bin/python", USER_PROGRAMS / "command_lines.py"]
+    printed = subprocess.check_output([*driver, *EXIT_CODES, *MISSING_EXTRAS], cwd=project)
+    results = json.loads(printed)
+    for line, (_, output) in results.items():
         for unwanted in ("Traceback", "No module named", "simswarm["):
             assert unwanted not in output, line
-        return done.returncode, output
-
-    assert {line: call(line)[0] for line in EXIT_CODES} == EXIT_CODES
+    assert {line: results[line][0] for line in EXIT_CODES} == EXIT_CODES
     for line, extra in MISSING_EXTRAS.items():
-        code, output = call(line)
+        code, output = results[line]
         assert code in (2, 6), output
         assert output.count(f"needs the extra [{extra}]") == 1, output
         assert str(environment / "bin/python") in output
+
+
+@pytest.mark.slow
+def test_the_public_names_work_after_a_plain_install(environment, project):
+    script = shutil.copy(USER_PROGRAMS / "plain.py", project)
+    subprocess.run([environment / "bin/python", script], cwd=project, check=True)
+
+
+@pytest.mark.slow
+def test_the_other_public_names_work_with_their_extras(environment, project, monkeypatch):
+    monkeypatch.setenv("PYTHONPATH", str(environment / "extras"))
+    tests = shutil.copy(USER_PROGRAMS / "with_extras.py", project)
+    # To rewrite assertions, pytest would recompile every package that has a plugin.
+    command = [environment / "bin/python", "-m", "pytest", "--assert=plain", tests]
+    subprocess.run(command, cwd=project, check=True)
