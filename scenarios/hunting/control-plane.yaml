@@ -1,5 +1,5 @@
 # The hunt of a whole swarm: `simswarm hunt control-plane`. Most seeds draw their own settings, services and
-# commands. Seeds 1, 17, 33, ... add faults to this story, in which customers send requests all the time.
+# commands. Seeds 1, 16, 32, ... add faults to this story, in which customers send requests all the time.
 simswarm: 1
 x-services: drawn
 x-outcome: checked

@@ -95,8 +95,8 @@ def test_a_search_reaches_every_state_without_an_alarm():
 
 def test_most_hunts_in_the_control_plane_draw_the_same_services_for_the_same_seed():
     hunted, again = control_plane(), control_plane()
-    names = [hunted.scenario(seed).name for seed in range(1, HAND_WRITTEN_PERIOD + 2)]
-    generated = [f"unusual-{seed}" for seed in range(2, HAND_WRITTEN_PERIOD + 1)]
+    names = [hunted.scenario(seed).name for seed in range(1, HAND_WRITTEN_PERIOD + 1)]
+    generated = [f"unusual-{seed}" for seed in range(2, HAND_WRITTEN_PERIOD)]
     assert names == ["control-plane", *generated, "control-plane"]
     assert hunted.scenario(3) == again.scenario(3) != hunted.scenario(4)
 
@@ -105,7 +105,7 @@ def test_most_hunts_in_the_control_plane_draw_the_same_services_for_the_same_see
 @pytest.mark.usefixtures("swarm_mutants")
 def test_a_planted_bug_is_found_among_drawn_services_and_shown_again_by_its_file():
     hunted = control_plane(**{"x-mutant": "O44"})
-    seeds = (seed for seed in range(1, 60) if seed % HAND_WRITTEN_PERIOD != 1)
+    seeds = (seed for seed in range(2, 60) if seed % HAND_WRITTEN_PERIOD)
     seed = next(seed for seed, outcome in hunted.outcomes(seeds) if outcome.violated)
     caught = hunted.counterexample(seed)
     assert "x-mutant: O44" in caught.text

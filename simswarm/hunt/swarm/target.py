@@ -103,7 +103,7 @@ def faults(
 
 
 HAND_WRITTEN_PERIOD = 16
-"""If services are generated, seeds 1, 17, 33, … still use the file's own services and events. The
+"""If services are generated, seeds 1, 16, 32, … still use the file's own services and events. The
 hand-written scenario comes first because it finds more bugs than any single generated scenario."""
 MOST_FAULTS = 4
 """The maximum number of faults at random times in a scenario with generated services."""
@@ -152,7 +152,7 @@ class Swarm:
     def scenario(self, seed: int) -> Scenario:
         """Return the scenario of a seed, with its random commands and faults."""
         scenario = _scenario(self.text)
-        if scenario.x_services and seed % HAND_WRITTEN_PERIOD != 1:
+        if scenario.x_services and seed != 1 and seed % HAND_WRITTEN_PERIOD:
             return self._with_drawn_services(seed, scenario.x_mutant)
         changes = {"seed": seed, "sweep": None, "x_outcome": "checked"}
         named = expand(scenario.model_copy(update=changes), seed)
