@@ -14,7 +14,7 @@ from simswarm.hunt.raft.run import HELD, play
 from simswarm.hunt.raft.simplifications import plan_shrinker
 from simswarm.hunt.search import Chunk, Search, run_chunk
 from simswarm.hunt.target import Managers
-from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.raft.raft import Raft
 
@@ -58,7 +58,7 @@ def test_every_mutant_can_be_planted_and_removed():
 
 
 def test_an_unknown_mutant_is_refused_with_what_there_is():
-    with pytest.raises(InvalidSpec, match="E04"):
+    with pytest.raises(Unsupported, match="E04"):
         mutant("X99")
 
 

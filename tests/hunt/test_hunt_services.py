@@ -19,7 +19,7 @@ from simswarm.scenario.loading.load import load_data, load_scenario
 from simswarm.scenario.loading.write import as_file, lock
 from simswarm.scenario.shipped import find_scenario
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.errors import Unsupported
 
 
 def control_plane(**settings: object) -> Swarm:
@@ -114,5 +114,5 @@ def test_a_planted_bug_is_found_among_drawn_services_and_shown_again_by_its_file
 
 
 def test_an_unknown_planted_bug_is_an_error_and_no_finding():
-    with pytest.raises(InvalidSpec, match="no planted bug 'X1'"):
+    with pytest.raises(Unsupported, match="no planted bug 'X1'"):
         run_scenario(load_scenario("simswarm: 1\nuntil: 1s\nx-mutant: X1"))

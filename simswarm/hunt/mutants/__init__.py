@@ -25,7 +25,7 @@ from simswarm.hunt.mutants import (  # noqa: F401 - they fill the table
     snapshots,
 )
 from simswarm.hunt.mutants.patch import ALL, Mutant, Patch
-from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.errors import Unsupported
 
 MUTANTS: dict[str, Mutant] = {id: ALL[id] for id in sorted(ALL)}
 """The bugs of consensus, without the bugs that tests register later."""
@@ -37,11 +37,11 @@ def mutant(id: str) -> Mutant:
     """Return a planted bug by its id.
 
     Raises:
-        InvalidSpec: there is none.
+        Unsupported: there is none.
     """
     found = ALL.get(id.upper())
     if found is None:
-        raise InvalidSpec(
+        raise Unsupported(
             f"no planted bug {id!r}; expected a bug of consensus: {', '.join(MUTANTS)}"
         )
     return found

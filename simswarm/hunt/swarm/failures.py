@@ -126,7 +126,7 @@ def run_scenario(scenario: Scenario, seed: int | None = None, *, digest: bool = 
 
     Raises:
         ScenarioError: the scenario can't be run.
-        InvalidSpec: its `x-mutant` is unknown.
+        Unsupported: its `x-mutant` is unknown.
     """
     with planted(scenario.x_mutant or ""):
         try:
