@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 
@@ -10,12 +11,22 @@ import pytest
 
 from simswarm.cli.app import run as simswarm
 
+NEED_DOCKER = (
+    "simswarm.worlds.live.docker",
+    "simswarm.live.hosts.choice",
+    "simswarm.live.hosts.start",
+)
+
 
 @pytest.fixture
 def no_docker_package(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """Make `import docker` fail, also in the modules that an earlier test may have imported."""
     monkeypatch.chdir(tmp_path)
-    for module in ("docker", "hosts.choice", "hosts.start"):
-        monkeypatch.delitem(sys.modules, f"simswarm.worlds.live.{module}", raising=False)
+    # If the package is found after all, the command must not start a swarm on a real engine.
+    monkeypatch.setenv("DOCKER_HOST", "unix:///no/such.sock")
+    modules = [import_module(name) for name in NEED_DOCKER]  # fails if a module has moved
+    for module in modules:
+        monkeypatch.delitem(sys.modules, module.__name__)
     monkeypatch.setitem(sys.modules, "docker", None)  # type: ignore[arg-type]
 
 
@@ -34,9 +45,7 @@ def test_check_needs_no_engine_where_none_is_asked_for(capsys: Any) -> None:
     assert "containers in memory" in capsys.readouterr().out
 
 
-@pytest.mark.usefixtures("no_docker_package")
 def test_without_an_engine_nothing_is_started(monkeypatch: pytest.MonkeyPatch, capsys: Any) -> None:
-    monkeypatch.undo()
     monkeypatch.setenv("DOCKER_HOST", "unix:///no/such.sock")
     assert simswarm(["live", "up"]) == 6
     assert "no Docker engine: /no/such.sock: No such file" in capsys.readouterr().err
