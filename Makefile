@@ -7,8 +7,20 @@ PIP    := $(BIN)/python -m pip --disable-pip-version-check --quiet
 PARALLEL := $(BIN)/python -m pytest -n 2 --dist worksteal
 REAL_TIME := tests/worlds/live $(wildcard tests/live/test_*.py)
 
+# The longer suite has one part for each use, and `core` for everything else.
+USES := analysis hunt lab live serve testing
+PARTS := core $(USES)
+TESTS.analysis := tests/analysis tests/cli/test_cli_audit.py tests/cli/test_sweep_and_plot.py
+TESTS.hunt     := tests/hunt tests/cli/test_cli_hunt.py tests/cli/test_cli_shrink.py
+TESTS.lab      := tests/lab
+TESTS.live     := tests/live
+TESTS.serve    := tests/serve
+TESTS.testing  := tests/testing
+TESTS.core     := tests $(foreach use,$(USES),$(TESTS.$(use):%=--ignore=%))
+SLOW_TESTS = $(PARALLEL) -m "slow and not soak" -rs --durations 10 $(REAL_TIME:%=--ignore=%)
+
 .PHONY: demo test test-quick test-long determinism soak lint docs coverage mutation fuzz bench \
-  figures notebooks release lock clean test-live-long low-priority-checks
+  figures notebooks release lock clean parts test-real-time low-priority-checks $(PARTS:%=test-long-%)
 
 demo: $(VENV)/.demo
 	$(BIN)/simswarm demo
@@ -24,10 +36,19 @@ test-quick: $(VENV)/.test
 	$(PARALLEL) -m "not slow" -rs $(REAL_TIME:%=--ignore=%)
 
 test-long: $(VENV)/.test
-	$(PARALLEL) -m "slow and not soak" -rs --durations 10 $(REAL_TIME:%=--ignore=%)
-	$(MAKE) --jobs 2 test-live-long low-priority-checks
+	$(SLOW_TESTS) tests
+	$(MAKE) --jobs 2 test-real-time low-priority-checks
 
-test-live-long: $(VENV)/.test
+# One part of the longer suite, such as `make test-long-lab`.
+$(PARTS:%=test-long-%): test-long-%: $(VENV)/.test
+	$(SLOW_TESTS) $(TESTS.$*)
+	$(if $(filter live,$*),$(MAKE) test-real-time)
+	$(if $(filter core,$*),$(MAKE) determinism docs coverage)
+
+parts:
+	@echo $(PARTS)
+
+test-real-time: $(VENV)/.test
 	$(BIN)/python -m pytest -m "slow and not soak" -rs --durations 5 $(REAL_TIME)
 
 # The long live tests mostly wait. At the lowest priority, these checks use that idle time.

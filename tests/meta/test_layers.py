@@ -19,63 +19,47 @@ def lint(folder: Path) -> subprocess.CompletedProcess[str]:
     )  # fmt: skip
 
 
-@pytest.fixture
-def copy(tmp_path: Path) -> Path:
-    shutil.copytree(ROOT / "simswarm", tmp_path / "simswarm")
-    shutil.copy(ROOT / "pyproject.toml", tmp_path)
-    return tmp_path
-
-
 def test_all_contracts_are_kept():
     result = lint(ROOT)
     assert result.returncode == 0, result.stdout
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("file", "line", "named"),
-    [
-        ("swarm/raft/log.py", "import random", "simswarm.swarm.raft.log"),
-        ("swarm/manager/replica.py", "import time", "simswarm.swarm.manager.replica"),
-        (
-            "swarm/manager/manager.py",
-            "import simswarm.swarm.agent.agent",
-            "simswarm.swarm.manager.manager",
-        ),
-        (
-            "swarm/wire/codec.py",
-            "import simswarm.swarm.manager.replica",
-            "simswarm.swarm.wire.codec",
-        ),
-        ("worlds/sim/network/network.py", "import simpy", "simswarm.worlds.sim.network.network"),
-        ("worlds/live/driver.py", "import cryptography", "simswarm.worlds.live.driver"),
-        ("swarm/pki/encryption.py", "import secrets", "simswarm.swarm.pki.encryption"),
-        ("newcomer/__init__.py", "", "simswarm.newcomer"),
-    ],
-)
-def test_a_planted_breach_is_reported(copy, file, line, named):
-    path = copy / "simswarm" / file
-    path.parent.mkdir(exist_ok=True)
-    text = path.read_text() if path.exists() else '"""New."""\n'
-    path.write_text(f"{text}\n{line}\n")
-    result = lint(copy)
-    assert result.returncode == 1
-    assert named in result.stdout or named.split(".")[-1] in result.stdout
-
-
-IO = [
+IO_MODULES = [
     "ctypes", "fcntl", "glob", "http", "io", "locale", "mmap", "pathlib", "platform", "shutil",
     "signal", "sys",
 ]  # fmt: skip
+FORBIDDEN_IMPORTS = [
+    ("swarm.raft.log", "random"),
+    ("swarm.manager.replica", "time"),
+    ("swarm.manager.manager", "simswarm.swarm.agent.agent"),
+    ("swarm.wire.codec", "simswarm.swarm.manager.replica"),
+    ("worlds.sim.network.network", "simpy"),
+    ("worlds.live.driver", "cryptography"),
+    ("swarm.pki.encryption", "secrets"),
+    ("runner.runner", "simswarm.hunt"),
+    ("runner.fork", "simswarm.analysis.audit"),
+    ("live.runner", "simswarm.analysis.audit"),
+    *(("swarm.manager.routing", module) for module in IO_MODULES),
+]
+"""Pairs of a module of simswarm and a module that it must not import."""
 
 
 @pytest.mark.slow
-def test_every_module_that_does_io_is_reported_with_file_and_line(copy):
-    path = copy / "simswarm/swarm/manager/routing.py"
-    text = path.read_text()
-    path.write_text(text + "".join(f"import {module}\n" for module in IO))
-    first = text.count("\n") + 1
-    result = lint(copy)
+def test_planted_breaches_are_reported_with_module_and_line(tmp_path):
+    package = tmp_path / "simswarm"
+    shutil.copytree(ROOT / "simswarm", package, ignore=shutil.ignore_patterns("__pycache__"))
+    shutil.copy(ROOT / "pyproject.toml", tmp_path)
+    (package / "newcomer").mkdir()
+    (package / "newcomer/__init__.py").touch()
+    expected = ["simswarm.newcomer"]
+    for importer, imported in FORBIDDEN_IMPORTS:
+        path = package / f"{importer.replace('.', '/')}.py"
+        text = f"{path.read_text()}import {imported}\n"
+        path.write_text(text)
+        expected.append(f"simswarm.{importer} -> {imported} (l.{len(text.splitlines())})")
+
+    result = lint(tmp_path)
+
     assert result.returncode == 1
-    for line, module in enumerate(IO, first):
-        assert f"simswarm.swarm.manager.routing -> {module} (l.{line})" in result.stdout
+    report = " ".join(result.stdout.split())  # Long lines are wrapped.
+    assert [breach for breach in expected if breach not in report] == []
