@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 import pytest
@@ -62,6 +63,24 @@ def test_run_init_audit_and_plan_choose_the_same_nodes_and_say_so(monkeypatch, c
 def test_a_known_cluster_that_equals_the_default_does_not_grow():
     ON.write_text("simswarm: 1\ncluster: {managers: 3, workers: 3}")
     assert read_subject([STACK], ON, {}).scenario.cluster == load_scenario(ON).cluster
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("cluster", ["{}", "{managers: 3, workers: 3}"])
+def test_the_experiments_of_an_audit_keep_a_cluster_that_equals_the_default(cluster, capsys):
+    STACK.write_text(DEMANDING.partition("  db:")[0])
+    ON.write_text(f"simswarm: 1\ncluster: {cluster}")
+    assert run(["audit", "stack.yml", "--on", "on.yaml", "-j", "1", "--format", "json"]) == 1
+    findings = json.loads(capsys.readouterr().out)["findings"]
+    (saved,) = [finding["scenario"] for finding in findings if finding["check"] == "no-room"]
+    assert load_scenario(saved).cluster.workers == 3
+
+
+def test_audit_adds_the_node_that_a_constraint_names_as_a_run_does():
+    STACK.write_text(DEMANDING.replace("db01", "w9"))
+    expected = load_scenario("simswarm: 1\nstack: stack.yml\n").cluster
+    assert expected.workers == 9
+    assert read_subject([STACK], None, {}).scenario.cluster.machines == expected.machines
 
 
 def test_the_nodes_assumed_for_the_stack_of_on_are_not_inherited():

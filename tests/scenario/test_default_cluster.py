@@ -58,6 +58,9 @@ GROWING = [
         [service("node.hostname == db", reserves={"cpus": "3"}, update_config=START_FIRST)],
         (3, 3, 8, 8),
     ),
+    ([service("node.hostname == w7"), service("node.hostname == m4")], (5, 7, 4, 8)),
+    ([service("node.hostname == w20"), service(replicas=7, per_node=1)], (3, 20, 4, 8)),
+    ([service("node.hostname == w4"), service(replicas=9, per_node=1)], (3, 9, 4, 8)),
     ([service(resources={"limits": {"cpus": "6"}})], (3, 3, 8, 8)),
 ]
 
@@ -85,12 +88,20 @@ def test_the_scheduler_places_every_task(services):
         service(mode="replicated-job", replicas=20, per_node=1),
         service("node.hostname == db", replicas=7, per_node=1),
         service(replicas=100_000, per_node=1),
+        service("node.hostname != w7"),
+        service("node.hostname == w999"),
         service(replicas=100_000, reserves={"memory": "9000000g"} | gpus(2**30)),
         service(reserves=gpus(1, kind='a"].[')),
     ],
 )
 def test_the_cluster_stays_if_growth_is_needless_or_cannot_help(content):
     assert capacity(load_scenario(scenario_text(content))) == DEFAULT
+
+
+def test_a_global_service_adds_no_managers_for_its_host_port():
+    proxy = service("node.role == manager", mode="global") | HOST_PORT
+    scenario = load_scenario(scenario_text(proxy, service(replicas=4) | HOST_PORT))
+    assert capacity(scenario) == (3, 4, 4, 8)
 
 
 @pytest.mark.parametrize("cluster", [{}, {"managers": 3, "workers": 3}])

@@ -308,7 +308,8 @@ class Setup:
             "events": [*self.subject.node_states, *self._events(experiment)],
             "audit": None,
         }
-        return {key: value for key, value in (data | parts).items() if value}
+        # An empty `cluster` stays, because without the key the loader would enlarge the cluster.
+        return {key: value for key, value in (data | parts).items() if value or key == "cluster"}
 
     def has_requests(self, experiment: Experiment) -> bool:
         """Return True if customers send requests during an experiment."""

@@ -16,8 +16,10 @@ from typing import NamedTuple
 from simswarm.scenario.grammar.quantities import BILLION, LARGEST
 from simswarm.scenario.loading.missing import Setting, path_step
 from simswarm.scenario.loading.node_traits import (
+    NODE_COUNTS,
     SPREAD,
     choose_traits,
+    count_for_name,
     host_ports,
     nodes_needed,
     nodes_of,
@@ -33,9 +35,6 @@ from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.constraints import Subject, node_matches, parse
 from simswarm.swarm.model.specs import Global, Replicated, ReplicatedJob, ServiceSpec, UpdateOrder
-
-_NODE_COUNTS = {"workers": range(3, 101), "managers": range(3, 50, 2)}
-"""The counts to choose from. The limits keep one number in a stack from exhausting the machine."""
 
 
 class _Placement(NamedTuple):
@@ -56,8 +55,11 @@ def choose_capacity(services: Sequence[ServiceSpec], given: Cluster) -> list[Set
     if not any(map(_has_requirements, services)):
         return []
     cluster, settings = Cluster(), []
-    for role in _NODE_COUNTS:
-        if setting := _choose_count(cluster, role, services):
+    for role in NODE_COUNTS:
+        for_names = _choose_count_for_names(cluster, role, services)
+        if for_names:
+            cluster = cluster.model_copy(update={role: for_names.value})
+        if setting := _choose_count(cluster, role, services) or for_names:
             cluster = cluster.model_copy(update={role: setting.value})
             if role not in given.model_fields_set:
                 given = given.model_copy(update={role: setting.value})
@@ -97,6 +99,21 @@ def _place(cluster: Cluster, services: Sequence[ServiceSpec]) -> list[_Placement
 # ── the number of nodes ──────────────────────────────────────────────────────────────────────
 
 
+def _choose_count_for_names(
+    cluster: Cluster, role: str, services: Sequence[ServiceSpec]
+) -> Setting | None:
+    """Return a larger number of `workers` or `managers`, if a constraint names a missing node."""
+    demands = [
+        (count_for_name(constraint, role) or 0, spec.name)
+        for spec in services
+        for constraint in parse(spec.task.placement.constraints)
+    ]
+    count, service = max(demands, default=(0, ""))
+    if count <= getattr(cluster, role):
+        return None
+    return Setting(f"cluster.{role}", count, f"a constraint of {service}")
+
+
 def _choose_count(cluster: Cluster, role: str, services: Sequence[ServiceSpec]) -> Setting | None:
     """Return a larger number of `workers` or `managers`, if that lets another service fit.
 
@@ -119,7 +136,8 @@ def _choose_count(cluster: Cluster, role: str, services: Sequence[ServiceSpec]) 
     unfit = _find_unfit(_place(cluster, services)) & of_role
     if not unfit:
         return None
-    counts = _NODE_COUNTS[role][: sum(nodes_needed(spec) + SPREAD for spec in services)]
+    counts = [count for count in NODE_COUNTS[role] if count >= getattr(cluster, role)]
+    counts = counts[: sum(nodes_needed(spec) + SPREAD for spec in services)]
     never_fit = find_unfit_with(counts[-1])
     if unfit <= never_fit:
         return None
@@ -132,7 +150,8 @@ def _find_unfit(placements: Sequence[_Placement]) -> set[str]:
     publishers = [(other, ports) for other in placements if (ports := host_ports(other.spec))]
     unfit = set()
     for spec, nodes in placements:
-        own_ports = host_ports(spec)
+        # A global service wants its ports on every node, so more nodes can't resolve a conflict.
+        own_ports = set() if isinstance(spec.mode, Global) else host_ports(spec)
         occupied = sum(
             _count_tasks(other.spec, len(nodes & other.nodes))
             for other, ports in publishers

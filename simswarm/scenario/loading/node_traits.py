@@ -23,6 +23,8 @@ from simswarm.swarm.model.specs import NodeRole, NodeSpec, Resources, ServiceSpe
 from simswarm.swarm.model.volumes import node_data
 
 SPREAD = 3
+NODE_COUNTS = {"workers": range(3, 101), "managers": range(3, 50, 2)}
+"""The sizes of a default cluster. The limits keep a number in a stack from exhausting memory."""
 _NODE_NAME = re.compile(r"[mw][0-9]+", re.IGNORECASE)
 _MACHINE = re.compile(r"\s*node\.(hostname|id|ip|platform\.(os|arch))\s*[=!]=", re.IGNORECASE)
 
@@ -97,10 +99,23 @@ def is_possible(constraint: Constraint) -> bool:
     return constraint.equal and possible.get(constraint.subject, False)
 
 
+def count_for_name(constraint: Constraint, role: str) -> int | None:
+    """Return the default cluster's number of `workers` or `managers` that includes a named node.
+
+    For example, `node.hostname == w7` needs seven workers. Return None for any other constraint.
+    """
+    match = re.fullmatch(rf"{role[0]}([1-9][0-9]{{0,2}})", constraint.value, re.IGNORECASE)
+    if match is None or constraint.subject is not Subject.HOSTNAME or not constraint.equal:
+        return None
+    return next((count for count in NODE_COUNTS[role] if count >= int(match[1])), None)
+
+
 def rewrite_machine_constraint(text: str) -> str:
     """Turn a constraint on a machine into one on a label, if no node setting can satisfy it."""
     (constraint,) = parse([text])
     if not _MACHINE.match(text) or is_possible(constraint):
+        return text
+    if any(count_for_name(constraint, role) for role in NODE_COUNTS):
         return text
     is_met = any(node_matches([constraint], node) for node in nodes_of(Cluster()))
     if is_met and constraint.subject is not Subject.ID:
