@@ -58,6 +58,7 @@ _SUGGESTIONS = {
     "or 'simswarm diff A B' for two simulated runs",
     "calibrate": "'simswarm validate SCENARIO --calibrate FILE'",
     "export": "'simswarm trace BUNDLE --tla DIR'",
+    "tla": "'simswarm trace BUNDLE --tla DIR'",
     "schema": "'simswarm check --schema'",
 }
 """Tasks that are options. For these words, the most similar command would be a misleading hint."""

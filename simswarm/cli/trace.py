@@ -5,7 +5,7 @@ from __future__ import annotations
 from fnmatch import fnmatchcase
 from importlib.resources import files
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -16,13 +16,18 @@ from simswarm.cli.state import put, put_detail, put_json, put_json_stream, state
 from simswarm.files.userfiles import refuse_inputs, write_file
 from simswarm.swarm.base.errors import InvalidSpec
 
+if TYPE_CHECKING:
+    from simswarm.runner.results.bundle import Bundle
+
 SPECIFICATION = ("SwarmRaft.tla", "RaftTrace.tla", "RaftTrace.cfg")
 
 
 @guarded
 def trace(
     bundle: BUNDLE,
-    kind: Annotated[str | None, typer.Option(help="Only kinds like this: 'task.*'.")] = None,
+    kind: Annotated[
+        list[str] | None, typer.Option(help="Only kinds like this: 'task.*'. May be repeated.")
+    ] = None,
     node: Annotated[str | None, typer.Option(help="Only records of this node.")] = None,
     since: Annotated[str | None, typer.Option(help="From here on, such as 20s.")] = None,
     until: Annotated[str | None, typer.Option(help="Up to here.")] = None,
@@ -38,19 +43,24 @@ def trace(
     With --format json, the records are printed as one object.
     """
     if tla is not None:
-        filters = {"--kind": kind, "--node": node, "--since": since}
+        filters = {"--kind": bool(kind), "--node": node, "--since": since}
         refuse_options("--tla needs all Raft events from the start of the run", filters)
         _export_tla(bundle, tla, until)
         return
-    if kind is not None:
-        _check_kind(kind)
+    patterns = kind or []
+    for pattern in patterns:
+        _check_kind(pattern)
     opened = open_bundle(bundle)
     first = None if since is None else _instant(since, "--since")
     last = None if until is None else _instant(until, "--until")
+    if first is not None and last is not None and first > last:
+        raise InvalidUsage(f"--since {since} is later than --until {until}")
+    if node is not None:
+        _check_node(node, opened)
     found = (
         (line, record)
         for line, record in opened.pairs()
-        if _matches(record, kind, node, first, last)
+        if _matches(record, patterns, node, first, last)
     )
     if state.format == "json":
         for _ in opened.pairs():
@@ -105,6 +115,13 @@ def _check_kind(pattern: str) -> None:
         raise InvalidUsage(f"--kind: {error.message}") from None
 
 
+def _check_node(node: str, bundle: Bundle) -> None:
+    """Refuse a name that is neither in the result nor, like a removed node, in the trace."""
+    nodes = bundle.result.get("nodes", {})
+    if node not in nodes and not any(record["node"] == node for _, record in bundle.pairs()):
+        raise InvalidUsage(f"--node: the run has no node '{node}'; its nodes: {', '.join(nodes)}")
+
+
 def _instant(text: str, flag: str) -> float:
     sign, rest = (-1, text[1:]) if text.startswith("-") else (1, text)
     return sign * duration_option(rest, flag) / 1e9
@@ -112,13 +129,13 @@ def _instant(text: str, flag: str) -> float:
 
 def _matches(
     record: dict[str, Any],
-    kind: str | None,
+    patterns: list[str],
     node: str | None,
     first: float | None,
     last: float | None,
 ) -> bool:
     return (
-        (kind is None or fnmatchcase(record["kind"], kind))
+        (not patterns or any(fnmatchcase(record["kind"], pattern) for pattern in patterns))
         and (node is None or record["node"] == node)
         and (first is None or record["t"] >= first)
         and (last is None or record["t"] <= last)

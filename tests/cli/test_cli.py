@@ -280,6 +280,16 @@ def test_trace_filters_by_kind_node_and_time(cli):
     records = [json.loads(line) for line in out.splitlines()]
     assert records
     assert all(record["node"] == "m2" and record["t"] <= 5 for record in records)
+    _, out, _ = cli("trace", "last", "--kind", "process.crash", "--kind", "raft.role")
+    assert {json.loads(line)["kind"] for line in out.splitlines()} == {"process.crash", "raft.role"}
+
+
+def test_trace_refuses_filters_that_can_match_nothing(cli):
+    cli("run", "tiny.yaml", "-q")
+    code, _, err = cli("trace", "last", "--node", "m9")
+    assert (code, "the run has no node 'm9'" in err) == (2, True)
+    code, _, err = cli("trace", "last", "--since", "30s", "--until", "10s")
+    assert (code, "--since 30s is later than --until 10s" in err) == (2, True)
 
 
 def test_a_trace_file_holds_the_same_records(cli, here):

@@ -29,7 +29,7 @@ from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.guesses import Guess, guess_lines
 from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Cluster, Event, Scenario
-from simswarm.swarm.base.errors import InvalidSpec, PrivateFileWarning
+from simswarm.swarm.base.errors import InvalidSpec, NotFound, PrivateFileWarning
 from simswarm.swarm.base.time import Duration, Span, duration_argument
 from simswarm.swarm.base.trace import TraceRecord
 from simswarm.swarm.base.trace_schema import match_kinds
@@ -59,8 +59,12 @@ class Trace(tuple[TraceRecord, ...]):
 
         Raises:
             InvalidSpec: `kind` matches no kind of `docs/trace-format.md`.
+            NotFound: the trace has no record of `node`, of any kind.
         """
         kinds = match_kinds("*" if kind is None else kind)
+        if node is not None and not any(record.node == node for record in self):
+            nodes = ", ".join(sorted({record.node for record in self if record.node}))
+            raise NotFound(f"the trace has no node '{node}'; its nodes: {nodes}")
         return [
             record
             for record in self

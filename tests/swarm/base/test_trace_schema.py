@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simswarm.runner.results.run import Trace
-from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.swarm.base.errors import InvalidSpec, NotFound
 from simswarm.swarm.base.trace import record_of
 from simswarm.swarm.base.trace_schema import FIELDS, SCHEMA, TraceSchemaError
 from simswarm.worlds.sim.kernel import SimEnvironment
@@ -77,3 +77,10 @@ def test_a_filter_that_matches_no_kind_is_refused(pattern, hint):
 def test_a_filter_may_match_a_kind_that_did_not_occur():
     trace = Trace([ELECTED])
     assert (trace.records("raft.*"), trace.records("net.sent")) == ([ELECTED], [])
+
+
+def test_a_filter_for_an_unknown_node_is_refused():
+    trace = Trace([ELECTED])
+    assert trace.records("task.state", node="m1") == []
+    with pytest.raises(NotFound, match="no node 'm9'; its nodes: m1"):
+        trace.records("raft.role", node="m9")
