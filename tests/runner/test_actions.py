@@ -23,6 +23,7 @@ from simswarm.scenario.loading.write import lock
 from simswarm.scenario.model import Event, actions
 from simswarm.scenario.model.event import ACTIONS, select_verbs
 from simswarm.swarm.wire.control import ListNodes
+from simswarm.worlds.sim.machine.engine import Engine
 from simswarm.worlds.sim.world import World
 from tests.scenario.places import ROOT
 
@@ -76,6 +77,9 @@ PREREQUISITES = {
 CLASSES = {verb: get_args(Event.model_fields[verb].annotation)[0] for verb in ACTIONS}
 SWARM_ACTIONS = select_verbs(lambda action: action.runs != "raft_only")
 UNDOABLE = select_verbs(lambda action: action.can_undo)
+LASTING_FAULTS = select_verbs(
+    lambda action: action.is_fault and action.can_undo and action.runs != "raft_only"
+)
 
 
 def write_example(verb: str, target: str = "w1") -> str:
@@ -125,8 +129,24 @@ def run_example(verb: str) -> Observation:
                 hasattr(LiveWorld, name) and hasattr(DockerWorld, name)
             ):
                 patch.setattr(World, name, record_calls(method))
+        for name, method in inspect.getmembers(Engine, inspect.isfunction):
+            if not name.startswith("_"):  # reachable through `world.host(name).engine`
+                patch.setattr(Engine, name, record_calls(method))
         run = simswarm.run(write_example(verb), seed=1)
     return Observation(run, calls, any(ends))
+
+
+def run_with_executor(scenario: str) -> tuple[Run, EventExecutor]:
+    executors = []
+    perform = EventExecutor.perform
+
+    def record_executor(executor, number, event):
+        executors.append(executor)
+        return perform(executor, number, event)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(EventExecutor, "perform", record_executor)
+        return simswarm.run(scenario, seed=1), executors[0]
 
 
 def test_every_action_has_its_own_properties_a_key_an_example_and_is_in_the_union():
@@ -159,6 +179,13 @@ def test_the_json_schema_accepts_every_example():
     ] == []
 
 
+@pytest.mark.parametrize("verb", ACTIONS)
+def test_an_action_with_its_own_short_form_describes_it_for_the_json_schema(verb):
+    own = vars(CLASSES[verb]).keys()
+    if "_expand" in own:
+        assert own & {"other_shapes", "__get_pydantic_json_schema__"}
+
+
 def test_only_known_actions_carry_service_definitions():
     fields = {"stack", "image", "command", "env"}
     assert {verb for verb in ACTIONS if fields & set(CLASSES[verb].model_fields)} == {
@@ -182,6 +209,20 @@ def test_an_action_takes_effect_and_appears_in_the_story(verb):
 @pytest.mark.parametrize("verb", SWARM_ACTIONS)
 def test_an_action_that_accepts_a_duration_is_undone(verb):
     assert run_example(verb).was_undone == (verb in UNDOABLE)
+
+
+@pytest.mark.parametrize("verb", LASTING_FAULTS)
+def test_a_fault_without_an_end_is_known_to_be_in_force(verb):
+    _, executor = run_with_executor(write_example(verb).replace("for: 1s, ", ""))
+    assert executor.active_faults() or executor.machine_faults.wrong_timing()
+
+
+@pytest.mark.parametrize(
+    "verb", [verb for verb in LASTING_FAULTS if verb not in ("crash", "partition", "link")]
+)
+def test_a_fault_of_a_node_that_stays_down_leaves_the_run_undecided(verb):
+    scenario = write_example(verb).replace("note: ready", "crash: w1")
+    assert simswarm.run(scenario, seed=1).verdict == "undecided"
 
 
 @pytest.mark.parametrize("verb", LIVE_ACTIONS)
@@ -214,6 +255,7 @@ def test_an_action_survives_locking(verb):
     "verb", [verb for verb in SWARM_ACTIONS if "TARGET" in EXAMPLES.get(verb, "")]
 )
 def test_an_action_whose_target_matches_no_node_leaves_the_run_undecided(verb):
-    run = simswarm.run(write_example(verb, target="zone=nowhere"), seed=1)
+    run, executor = run_with_executor(write_example(verb, target="zone=nowhere"))
+    assert "example" in executor._view.action_results.idle, "call _record with idle"
     assert run.verdict == "undecided"
     assert [(premise.event, premise.cause) for premise in run.unmet_premises] == [(1, "target")]

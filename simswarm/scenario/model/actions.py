@@ -82,7 +82,7 @@ class NeedsHosts:
 
 @dataclass(frozen=True, kw_only=True)
 class Properties:
-    """What the rest of simswarm must know about a kind of action.
+    """The properties of a kind of action that the rest of simswarm depends on.
 
     There are no defaults, so that the author of a new action has to decide each property.
 
