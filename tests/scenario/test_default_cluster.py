@@ -89,6 +89,7 @@ def test_the_scheduler_places_every_task(services):
         service("node.hostname == db", replicas=7, per_node=1),
         service(replicas=100_000, per_node=1),
         service("node.hostname != w7"),
+        service("node.hostname == m5", "node.role == worker"),
         service("node.hostname == w999"),
         service(replicas=100_000, reserves={"memory": "9000000g"} | gpus(2**30)),
         service(reserves=gpus(1, kind='a"].[')),

@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from simswarm.analysis.audit.checks import FOR_GOOD, duration, loss
+from simswarm.analysis.audit.checks import FOR_GOOD, NO_ELIGIBLE_NODE, duration, loss
 from simswarm.analysis.audit.experiments import (
     MOST_ATTEMPTS,
     START_TIMES,
@@ -150,12 +150,17 @@ class Auditor:
         while exam.setup.profiles:
             self._run(exam, [Baseline()])
             baseline = exam.observations.pop(Baseline())
-            if baseline.has_begun:
+            failing = {
+                name: NO_ELIGIBLE_NODE
+                for name, profile in exam.setup.profiles.items()
+                if profile.is_global_without_nodes
+            }
+            if not baseline.has_begun:
+                services = baseline.services.items()
+                failing |= {name: effect.shortage for name, effect in services if effect.shortage}
+            elif not failing:
                 exam.setup = replace(exam.setup, baseline=baseline)
                 return True
-            failing = {
-                name: one.shortage for name, one in baseline.services.items() if one.shortage
-            }
             if not failing:
                 exam.unchecked.append(f"the whole stack: {baseline.doubt}")
                 return False

@@ -42,6 +42,7 @@ Severity = Literal["data", "outage", "blip"]
 SEVERITIES: tuple[Severity, ...] = get_args(Severity)
 """The worst first."""
 FOR_GOOD = math.inf
+NO_ELIGIBLE_NODE = "no available node satisfies its constraints"
 Observations = Mapping[Experiment, Observation]
 
 _CONSTRAINTS = ("deploy", "placement", "constraints")
@@ -122,6 +123,8 @@ class Checks:
 
     def _of_service(self, profile: Profile, effect: Effect) -> Weakness | None:
         match self.experiment:
+            case Baseline() if profile.is_global_without_nodes:
+                return self._has_no_node(profile)
             case Baseline() if not self._seen.has_begun and effect.shortage:
                 return self._never_runs(profile, effect)
             case Crash() as crash:
@@ -199,6 +202,17 @@ class Checks:
             f"the swarm accepts no command and replaces no task while {crash.words} is down",
             f"without {lost} of {plural(len(managers), 'manager')}, no majority is left",
             expectation={"name": "there is a quorum", "at_end": "raft.members_reachable > 0"},
+        )
+
+    def _has_no_node(self, profile: Profile) -> Weakness | None:
+        if not self._is_cluster_known:
+            return None
+        return Weakness(
+            "never-starts",
+            f"{profile.name} runs on no node of this cluster",
+            NO_ELIGIBLE_NODE,
+            _CONSTRAINTS,
+            expectation={"at_end": f"services['{profile.name}'].running > 0"},
         )
 
     def _never_runs(self, profile: Profile, effect: Effect) -> Weakness | None:

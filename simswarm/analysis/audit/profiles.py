@@ -96,6 +96,11 @@ class Profile:
         return isinstance(self.spec.mode, Replicated)
 
     @property
+    def is_global_without_nodes(self) -> bool:
+        """True if it is global and no node may run it. Swarm then creates no pending task."""
+        return not self.is_replicated and not self.nodes
+
+    @property
     def names_its_node(self) -> bool:
         """True if a constraint names one node, so that no assumption about labels is needed."""
         return any(map(_NAMES_NODE.search, self.spec.task.placement.constraints))

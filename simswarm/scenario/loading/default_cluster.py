@@ -103,11 +103,14 @@ def _choose_count_for_names(
     cluster: Cluster, role: str, services: Sequence[ServiceSpec]
 ) -> Setting | None:
     """Return a larger number of `workers` or `managers`, if a constraint names a missing node."""
-    demands = [
-        (count_for_name(constraint, role) or 0, spec.name)
-        for spec in services
-        for constraint in parse(spec.task.placement.constraints)
-    ]
+    demands = []
+    for spec in services:
+        for constraint in parse(spec.task.placement.constraints):
+            if count := count_for_name(constraint, role):
+                grown = cluster.model_copy(update={role: count})
+                # Another constraint of the service may rule out the named node.
+                if any(placement.nodes for placement in _place(grown, [spec])):
+                    demands.append((count, spec.name))
     count, service = max(demands, default=(0, ""))
     if count <= getattr(cluster, role):
         return None

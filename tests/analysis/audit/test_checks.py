@@ -51,6 +51,14 @@ def test_a_sound_stack_has_no_finding(tmp_path):
             ("outage", "never-starts", "app"),
         ),
         (
+            {
+                "image": "app:1",
+                "deploy": {"mode": "global", "placement": {"constraints": ["node.labels.a == 1"]}},
+            },
+            {"cluster": SMALL},
+            ("outage", "never-starts", "app"),
+        ),
+        (
             worker() | {"sysctls": {"vm.max_map_count": 262144}},
             {"cluster": SMALL},
             ("outage", "never-starts", "app"),
