@@ -66,7 +66,14 @@ def test_the_trace_level_changes_neither_digest():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", SHIPPED)
+@pytest.mark.parametrize(
+    "name",
+    [
+        # tests/determinism.py replays every locked scenario with its own seed; a sample suffices.
+        pytest.param(name, marks=[pytest.mark.soak] if index % 5 else [])
+        for index, name in enumerate(SHIPPED)
+    ],
+)
 def test_a_locked_scenario_is_the_same_run(name):
     run = simswarm.run(name, seed=3)
     again = simswarm.run(locked(run.scenario, run.seed, run.until, run.resolved))
